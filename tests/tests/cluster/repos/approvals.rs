@@ -36,11 +36,14 @@ async fn reviewer_approves_several_tasks_and_then_sees_only_the_resolution() {
     let only_resolution = ["task", "show", &second, "--resolution"];
     assert_has(&desk.try_nexus(&only_resolution).await.stderr, "has no resolution");
 
-    let approved = desk.try_nexus(&["task", "approve", &first, "99", &second, "--wait"]).await;
+    let refused = desk.try_nexus(&["task", "approve", &first, "99", &second, "--wait"]).await;
+    assert_has(&refused.stderr, "task 99 does not exist");
+    assert_has(&refused.stderr, "no task was changed");
+    team.wait_for_stage(&first, "review").await;
+
+    let approved = desk.try_nexus(&["task", "approve", &first, &second, "--wait"]).await;
     assert!(!approved.status.success(), "{approved}");
     assert_has(&approved.stdout, "Task 1 is done.");
-    assert_has(&approved.stderr, "task 99 was not approved: task 99 does not exist\n");
-    assert_eq!(approved.stderr.matches("does not exist").count(), 1, "{approved}");
     assert_has(&approved.stderr, "task 2 did not land");
 
     team.wait_for_stage(&second, "review").await;
