@@ -120,6 +120,9 @@ pub struct Pending {
     /// The rows of the Inbox, worst first: the above, and the unread messages.
     #[serde(default)]
     pub items: Vec<Item>,
+    /// The number on the web UI's Inbox: the `items`, and the unread messages that have none.
+    #[serde(default)]
+    pub waiting: usize,
     /// The workers that cannot start tasks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paused_workers: Vec<PausedWorker>,

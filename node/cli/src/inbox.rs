@@ -31,7 +31,7 @@ pub struct InboxArgs {
     /// Ask nothing, and print the commands that answer each item [default outside a terminal]
     #[arg(long)]
     list: bool,
-    /// Hide a warning, or deny an access request
+    /// Hide a warning, mark a question as read, or deny an access request
     #[arg(long, value_name = "KEY", conflicts_with = "discard")]
     dismiss: Option<String>,
     /// Discard a message or change that is queued on this machine, or was refused
@@ -46,7 +46,8 @@ pub struct InboxArgs {
     pub json: bool,
 }
 
-/// Shows the summary, the pending items (worst first) and the new messages, which it marks as read.
+/// Shows the summary, the pending items (worst first) and the new messages. It marks the messages
+/// as read, except open questions.
 ///
 /// # Errors
 /// If the node is unreachable or refuses the request.
@@ -69,13 +70,17 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
         unconfirmed.confirm(&caller, out).await;
         return Ok(Exit::Done);
     }
+    let fetched = read.messages.len();
     let mut entries = Vec::new();
     if let Some(pending) = &pending {
         read.messages.retain(|message| !pending.review_notifications.contains(&message.message_id));
         entries = inbox::entries(pending, &args.person.id(&args.local));
         if let Some(summary) = pending.summary.as_ref().filter(|summary| summary.has_news()) {
-            summary_lines(summary, entries.len()).iter().for_each(|line| out.line(line));
+            summary_lines(summary, pending.waiting).iter().for_each(|line| out.line(line));
             out.line("");
+        }
+        if pending.waiting > 0 {
+            out.line(&format!("Waiting for you: {}", pending.waiting));
         }
         if asks && !entries.is_empty() {
             list::titles(&entries, out);
@@ -110,7 +115,13 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     if let Some(last) = read.messages.iter().rfind(|message| message.expects_reply && !asks) {
         out.hint(&format!("reply with `nexus send --answer {} TEXT`", last.message_id));
     }
-    if read.remaining > 0 {
+    if let Some(last) = read.messages.iter().rfind(|message| message.is_question) {
+        let key = inbox::key("message", &last.message_id);
+        out.hint(&format!("a question stays until you reply or run `nexus inbox --dismiss {key}`"));
+    }
+    if read.remaining > 0 && read.messages.iter().filter(|it| it.is_question).count() == fetched {
+        out.hint(&format!("{} more are unread: first answer or dismiss these", read.remaining));
+    } else if read.remaining > 0 {
         out.hint(&format!("{} more are unread: run `nexus inbox` again", read.remaining));
     }
     call::show_marks(&result, out);

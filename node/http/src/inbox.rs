@@ -59,7 +59,8 @@ pub(super) async fn get(
     if is_visit {
         notifier.mark_visit(&person);
     }
-    Ok(Json(Pending { items, summary, ..inbox.pending }))
+    let waiting = inbox.count();
+    Ok(Json(Pending { items, waiting, summary, ..inbox.pending }))
 }
 
 /// `POST /api/inbox`.

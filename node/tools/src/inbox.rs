@@ -141,7 +141,8 @@ impl Inbox {
     }
 }
 
-/// Hides a warning or a saved change from a person, or denies an access request.
+/// Hides a warning or a saved change from a person, marks a message as read, or denies an access
+/// request.
 ///
 /// # Errors
 /// If the person has no such item, or it is of a kind that needs an answer or a fix.
@@ -152,7 +153,12 @@ pub async fn dismiss(
     person: &str,
     key: &str,
 ) -> Result<(), ApiError> {
-    let Inbox { pending, .. } = Inbox::load(context, approver, person, Detail::WithActions).await?;
+    let Inbox { pending, messages, .. } =
+        Inbox::load(context, approver, person, Detail::WithActions).await?;
+    if let Some(message) = messages.iter().find(|message| message_item(message).key == key) {
+        return people::read_marks::mark_one(context, person, &message.id).await;
+    }
+
     let found = inbox::entries(&pending, person).into_iter().find(|(item, _)| item.key == key);
     let keys = match found.map(|(_, subject)| subject) {
         Some(Subject::Repository(alert)) if alert.can_be_dismissed() => {

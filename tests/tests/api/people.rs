@@ -19,7 +19,8 @@ async fn people_find_each_other_by_name_from_any_machine() {
     assert_eq!(sent.stdout, "Sent to ben.\n");
     let read = run_as(&other, "ben", &["inbox"]).await.success();
     assert!(
-        read.stdout.starts_with("anna, ") && read.stdout.contains("\n  It is late.\n"),
+        read.stdout.starts_with("Waiting for you: 1\nanna, ")
+            && read.stdout.contains("\n  It is late.\n"),
         "{read}"
     );
     let id = read.stdout.split(['(', ',']).find(|part| part.starts_with("dm-")).unwrap();
@@ -80,4 +81,24 @@ async fn a_word_that_looks_like_a_subcommand_is_not_taken_as_text() {
     let said = node.http().history().await.expect("the node answers");
     let said: Vec<_> = said.iter().map(|message| text(&message["text"])).collect();
     assert_eq!(said, ["list", "list is done"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn question_stays_in_the_inbox_until_it_is_dismissed() {
+    let node = Node::bootstrap("one").await;
+    let inbox = async || run_as(&node, "ben", &["inbox", "--list"]).await.success().stdout;
+    drop(inbox().await);
+    for text in ["Which port?", "It is late."] {
+        drop(run_as(&node, "anna", &["send", "ben", text]).await.success());
+    }
+    assert!(inbox().await.contains("Waiting for you: 2"));
+
+    let again = inbox().await;
+    assert!(again.contains("Waiting for you: 1") && again.contains("Which port?"), "{again}");
+    assert!(!again.contains("It is late."), "{again}");
+
+    let id = again.split(['(', ',']).find(|part| part.starts_with("dm-")).unwrap();
+    let key = format!("message-{id}");
+    drop(run_as(&node, "ben", &["inbox", "--dismiss", &key]).await.success());
+    assert!(!inbox().await.contains("Waiting for you"));
 }

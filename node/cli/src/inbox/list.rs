@@ -16,7 +16,6 @@ use crate::{agents, consent, outbox};
 
 /// Prints one line for each item, and a heading for each plan.
 pub(super) fn titles(entries: &[(Item, Subject<'_>)], out: &mut Out) {
-    out.line(&format!("Waiting for you: {}", entries.len()));
     let mut before = None;
     for (item, subject) in entries {
         if let Some(plan) = inbox::starting_plan(before.replace(item), item) {
@@ -96,7 +95,6 @@ pub(super) fn show_saved(item: &Item, change: &SavedChange, out: &mut Out) {
 }
 
 pub(super) fn with_commands(entries: &[(Item, Subject<'_>)], tasks: &[Task], out: &mut Out) {
-    out.line(&format!("Waiting for you: {}", entries.len()));
     let mut before: Option<&Item> = None;
     for (item, subject) in entries {
         if let Some(plan) = inbox::starting_plan(before, item) {

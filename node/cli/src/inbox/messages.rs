@@ -40,7 +40,7 @@ pub(super) async fn fetch(
 }
 
 impl Unconfirmed {
-    /// Marks the messages as read, unless standard output has failed.
+    /// Marks the messages as read, except open questions, unless standard output has failed.
     pub(super) async fn confirm(self, caller: &CallerArgs, out: &mut Out) {
         if out.has_lost_data() {
             return;

@@ -141,9 +141,15 @@ pub(crate) async fn consent_for(
     Ok(())
 }
 
-/// Shows the unread messages, and asks for the replies that they expect.
-pub(crate) async fn new_messages(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
-    let (read, _, unconfirmed) = messages::fetch(caller).await?;
+/// Shows the unread messages, and asks for the replies that they expect. A question stays unread,
+/// so it skips those in `asked`, to which it adds them.
+pub(crate) async fn new_messages(
+    caller: &CallerArgs,
+    asked: &mut BTreeSet<String>,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let (mut read, _, unconfirmed) = messages::fetch(caller).await?;
+    read.messages.retain(|it| !it.is_question || asked.insert(it.message_id.clone()));
     read.messages.iter().for_each(|message| messages::show(message, out));
     unconfirmed.confirm(caller, out).await;
     reply_to(caller, &read.messages, out).await

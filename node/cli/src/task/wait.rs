@@ -278,7 +278,7 @@ impl Follower<'_> {
         let asked = match waiting_for(task) {
             Some(Wait::Approval) => pass::approvals_of(caller, task, postponed, out).await,
             Some(Wait::Consent { .. }) => pass::consent_for(caller, task, postponed, out).await,
-            Some(Wait::Answer { .. }) => pass::new_messages(caller, out).await,
+            Some(Wait::Answer { .. }) => pass::new_messages(caller, postponed, out).await,
             // Somebody else reviews it.
             _ if task.next_step().is_none() && task.stage() == Stage::Review => Ok(()),
             _ => match Box::pin(answer::ask(caller, &task.id, comment, out)).await {

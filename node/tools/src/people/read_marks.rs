@@ -85,7 +85,8 @@ pub async fn mark_selected(
     Ok(())
 }
 
-fn without_questions(state: &dyn Read, ids: Vec<u64>) -> Result<Vec<u64>, Fault> {
+/// Removes the ids of open questions.
+pub(crate) fn without_questions(state: &dyn Read, ids: Vec<u64>) -> Result<Vec<u64>, Fault> {
     let mut others = Vec::new();
     for id in ids {
         let found = mail::envelope(state, id)?;

@@ -16,6 +16,7 @@ use super::parse_message_id;
 use super::reading::to_direct_message;
 use crate::messaging::local_mail::{self, Entry, LocalInbox};
 use crate::pagination;
+use crate::people::read_marks::without_questions;
 
 /// Returns a person's oldest unread messages, of the log and of this machine's outbox.
 pub(super) async fn unread(context: &Context, call: &Call<'_>, count: u32) -> ToolResult {
@@ -71,17 +72,19 @@ fn load(
 }
 
 /// Marks a person's messages as read, up to the one with this id. An id of the log confirms none of
-/// the outbox, nor the reverse. An id that is not the person's own confirms nothing.
+/// the outbox, nor the reverse. An id that is not the person's own confirms nothing. Open
+/// questions stay unread, as they do in a conversation of the web UI.
 pub(super) async fn confirm(context: &Context, person: &str, id: &str) -> Result<(), ApiError> {
     if let Some(upto) = QueuedMessage::parse_id(id) {
         let is_own = context.outbox.addressed_to(person).iter().any(|it| it.number == upto);
-        return mark_in_outbox(context, person, |it| is_own && it.queued.number <= upto).await;
+        let is_shown = |it: &Entry| is_own && it.queued.number <= upto && !it.is_question();
+        return mark_in_outbox(context, person, is_shown).await;
     }
 
     let Some(id) = parse_message_id(id) else { return Ok(()) };
     let shown = context.cluster.read_local(|view| {
         let upto = mail::number_of(view, person, id)?.unwrap_or(0);
-        mail::unread_ids_upto(view, person, upto, limits::MAIL_SEEN_MAX)
+        without_questions(view, mail::unread_ids_upto(view, person, upto, limits::MAIL_SEEN_MAX)?)
     });
     mark_in_log(context, person, shown.map_err(errors::read_failed)?).await
 }
