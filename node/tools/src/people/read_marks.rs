@@ -1,7 +1,7 @@
 //! Marks a person's direct messages as read, in any order.
 
 use nexus_contract::ApiError;
-use nexus_domain::{Fault, Read, limits, mail};
+use nexus_domain::{limits, mail};
 use nexus_node_core::outbox::QueuedMessage;
 use nexus_node_core::{Context, errors};
 use nexus_rt::boxed;
@@ -9,7 +9,7 @@ use nexus_rt::boxed;
 use super::DirectMessageView;
 use super::direct::UNREAD_CONVERSATIONS_MAX;
 use crate::messaging::local_mail::Entry;
-use crate::messaging::mail::by_people::{mark_in_log, mark_in_outbox};
+use crate::messaging::mail::by_people::{mark_in_log, mark_in_outbox, without_questions};
 use crate::messaging::mail::parse_message_id;
 
 /// The unread messages to mark.
@@ -83,16 +83,4 @@ pub async fn mark_selected(
         }
     }
     Ok(())
-}
-
-/// Removes the ids of open questions.
-pub(crate) fn without_questions(state: &dyn Read, ids: Vec<u64>) -> Result<Vec<u64>, Fault> {
-    let mut others = Vec::new();
-    for id in ids {
-        let found = mail::envelope(state, id)?;
-        if found.is_some_and(|(_, it)| !it.is_question || it.answered_by.is_some()) {
-            others.push(id);
-        }
-    }
-    Ok(others)
 }

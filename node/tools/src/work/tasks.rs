@@ -228,7 +228,7 @@ pub(crate) async fn update_task(
     let replaces = rewrites || input.metadata.is_some();
     let ends = matches!(input.status, Some(TaskStatus::Completed | TaskStatus::Cancelled));
     if (replaces || ends) && expected.updated_at.is_none() {
-        expected.revision = read.or(created.filter(|_| rewrites));
+        expected.revision = if rewrites { read.or(created) } else { read };
         // The metadata of a running task with criteria changes without a new revision.
         if input.metadata.is_some() {
             expected.metadata_read_at = context.revisions.updated_at(call, task);

@@ -6,7 +6,7 @@
 use nexus_contract::mail::{DirectMessage, ReadOutput};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::MailCommand;
-use nexus_domain::{Command, Fault, limits, mail};
+use nexus_domain::{Command, Fault, Read, limits, mail};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::outbox::{LocalRead, QueuedMessage};
 use nexus_node_core::{Call, Context, ToolResult, errors};
@@ -16,7 +16,6 @@ use super::parse_message_id;
 use super::reading::to_direct_message;
 use crate::messaging::local_mail::{self, Entry, LocalInbox};
 use crate::pagination;
-use crate::people::read_marks::without_questions;
 
 /// Returns a person's oldest unread messages, of the log and of this machine's outbox.
 pub(super) async fn unread(context: &Context, call: &Call<'_>, count: u32) -> ToolResult {
@@ -122,4 +121,16 @@ pub(crate) async fn mark_in_outbox(
         }
     }
     Ok(())
+}
+
+/// Removes the ids of open questions.
+pub(crate) fn without_questions(state: &dyn Read, ids: Vec<u64>) -> Result<Vec<u64>, Fault> {
+    let mut others = Vec::new();
+    for id in ids {
+        let found = mail::envelope(state, id)?;
+        if found.is_some_and(|(_, it)| !it.is_question || it.answered_by.is_some()) {
+            others.push(id);
+        }
+    }
+    Ok(others)
 }
