@@ -258,11 +258,12 @@ pub fn report(failure: Failure, invocation: &Invocation, out: &mut Out) -> Exit 
             outbox::show_queued(&result, out);
             return Exit::Done;
         }
-        Failure::Refused(error) => match Exit::of(error.code) {
+        Failure::Refused(error) => {
+            let exit = Exit::of(error.code);
             // An outage keeps its own code, which says more than the timeout.
-            Exit::Failed if error.is(Reason::TimedOut) => (Exit::TimedOut, *error),
-            exit => (exit, *error),
-        },
+            let is_timeout = matches!(exit, Exit::Failed) && error.is(Reason::TimedOut);
+            (if is_timeout { Exit::TimedOut } else { exit }, *error)
+        }
         Failure::Usage(text) => (Exit::Usage, ApiError::new(ErrorCode::BadRequest, text)),
         Failure::Failed(error) => {
             (Exit::Failed, ApiError::internal(nexus_rt::error_chain(error.as_ref())))
