@@ -130,6 +130,7 @@ async fn rooms_and_messages() {
         send ben 'lunch?'
         send benn 'lunch?'
         inbox --as ben
+        inbox --as ben --dismiss message-dm-000000000001
         receipts
         room close backend
         room close backend";
