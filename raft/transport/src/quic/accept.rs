@@ -256,7 +256,11 @@ impl Acceptor {
         from: SocketAddr,
         permit: OwnedSemaphorePermit,
     ) {
-        let greeted = match timeout(HANDSHAKE_TIMEOUT, self.greet(&connection, from)).await {
+        // Dropping a stream ends it, so this one must outlive the close that carries a refusal.
+        // Otherwise the dialler may see the end first, and treat this node as unreachable.
+        let mut answer = None;
+        let greeting = self.greet(&connection, from, &mut answer);
+        let greeted = match timeout(HANDSHAKE_TIMEOUT, greeting).await {
             Ok(greeted) => greeted,
             Err(_elapsed) => Err(Refusal::new(code::MALFORMED, "timed out waiting for the hello")),
         };
@@ -271,6 +275,7 @@ impl Acceptor {
                 return;
             }
         };
+        drop(answer);
 
         let key = (peer.node, lane);
         self.with_inbound(|inbound| inbound.add(key, &connection, from));
@@ -283,11 +288,12 @@ impl Acceptor {
         self.with_inbound(|inbound| inbound.remove(key, &connection));
     }
 
-    /// Reads the greeting, checks it, and answers with our hello.
+    /// Reads the greeting, checks it, and sends our hello on a stream that stays in `answer`.
     async fn greet(
         &self,
         connection: &Connection,
         from: SocketAddr,
+        answer: &mut Option<QuicSender>,
     ) -> Result<(Arc<Peer>, Lane, Vec<u8>), Refusal> {
         // Reject a peer without a certificate before reading from it.
         let subject = peer_subject(connection)?;
@@ -304,7 +310,8 @@ impl Acceptor {
         let (sender, receiver) = connection.accept_bi().await.map_err(|error| {
             refusal_of(&error).unwrap_or_else(|| Refusal::new(code::DONE, describe(&error)))
         })?;
-        sender.set_priority(PRIORITY_CALL).ok();
+        let sender = answer.insert(QuicSender::new(sender));
+        sender.set_priority(PRIORITY_CALL);
         let greeting =
             QuicReceiver::new(receiver, HELLO_BYTES_MAX).only_frame().await.map_err(broken)?;
         let (lane, theirs) = hello::decode_greeting(&greeting)?;
@@ -316,7 +323,6 @@ impl Acceptor {
         directory.check_known(subject.node)?;
         directory.admit(subject.node, &subject.spki, lane)?;
         directory.check_hello(&theirs)?;
-        let mut sender = QuicSender::new(sender);
         sender.write(&mut pieces(&[], &[hello::encode_hello(&ours)])).await.map_err(broken)?;
         sender.finish();
 

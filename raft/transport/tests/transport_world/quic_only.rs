@@ -211,6 +211,20 @@ async fn a_certificate_of_another_authority_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refused_hello_is_never_reported_as_unreachable() {
+    let world = World::quic();
+    let one = world.start(NodeId(1)).await;
+    let two = world.start(NodeId(2)).await;
+    two.directory.refuse_boots_below(5);
+    for _ in 0..50 {
+        let error = one.call(NodeId(2), Lane::Rpc, body(ECHO, b""), TIMEOUT).await.unwrap_err();
+        assert!(matches!(error, CallError::Refused { code: 2001, sent: false, .. }), "{error:?}");
+        one.transport.disconnect(NodeId(2));
+    }
+    assert_eq!(two.handler.calls(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_with_a_replaced_key_is_refused() {
     let world = World::quic();
     let one = world.start(NodeId(1)).await;
