@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_domain::command::ClusterCommand;
+use nexus_domain::sealed::Unseal;
 use nexus_domain::{Actor, Command, Fault, NodeId, STATE_VERSION, digest};
 use nexus_rt::boxed;
 use tokio::sync::{broadcast, watch};
@@ -245,6 +246,11 @@ impl Cluster {
         query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
     ) -> Result<T, ReadError> {
         Ok(self.core.state.query(query)?)
+    }
+
+    /// Gives all queries the node's keys, to decrypt texts. Only the first call has an effect.
+    pub fn set_keyring(&self, keyring: Arc<dyn Unseal>) {
+        self.core.state.set_keyring(keyring);
     }
 
     /// Returns hints about changes from now on; a receiver that lags must treat that as a reset.

@@ -25,6 +25,7 @@ use tokio::time::Instant;
 use crate::agent_tokens::LocalTokens;
 use crate::caller::{Caller, CallerState};
 use crate::errors::{self, WriteError};
+use crate::keyring::Keyring;
 use crate::outbox::{Actions, Outbox};
 use crate::presence::Presence;
 use crate::problems;
@@ -63,6 +64,7 @@ pub struct Context {
     pub is_portable: bool,
     /// True once this node has applied its own start, so that its estimate of the tick is usable.
     pub(crate) has_started: Arc<AtomicBool>,
+    keyring: Arc<Keyring>,
 }
 
 /// One tool call, with its caller and request id.
@@ -179,6 +181,8 @@ impl Context {
     /// Creates the context of a node.
     pub fn new(cluster: Cluster, clock: Arc<dyn Clock>, jobs: Jobs, config: &Config) -> Self {
         let data = config.folder.path();
+        let keyring = Arc::new(Keyring::load(data));
+        cluster.set_keyring(Arc::<Keyring>::clone(&keyring));
         Self {
             presence: Arc::new(Presence::open(cluster.clone(), Arc::clone(&clock), data)),
             outbox: Outbox::open(data, jobs.clone(), config.outbox),
@@ -191,10 +195,16 @@ impl Context {
             local_trust: config.local_trust,
             is_portable: config.portable,
             has_started: Arc::default(),
+            keyring,
             cluster,
             clock,
             jobs,
         }
+    }
+
+    /// Returns this machine's secret keys.
+    pub fn keyring(&self) -> &Arc<Keyring> {
+        &self.keyring
     }
 
     /// Writes a command of the caller's to the log, after registering the caller here if necessary.

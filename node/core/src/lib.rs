@@ -5,7 +5,7 @@
 //!
 //! Layers: owner, posting, `replica_peers` → context → `agent_tokens` → machines → hook, errors,
 //! gates, names, peer, problems, `read_revisions`, `recent_callers` → caller → presence, outbox →
-//! clients.
+//! clients, keyring.
 //!
 //! Shared by all layers: `Context`, `Call`.
 
@@ -16,6 +16,7 @@ mod context;
 pub mod errors;
 pub mod gates;
 pub mod hook;
+pub mod keyring;
 pub mod machines;
 pub mod names;
 pub mod outbox;

@@ -10,6 +10,7 @@
 pub(crate) mod events;
 pub(crate) mod former;
 pub(crate) mod invites;
+pub mod keys;
 pub(crate) mod liveness;
 pub(crate) mod signers;
 pub(crate) mod tables;

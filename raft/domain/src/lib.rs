@@ -128,7 +128,7 @@ pub use conversation::{
     bus, chat, conversations, decisions, mail, notices, people, questions, reminders, rooms,
 };
 pub use kernel::{clock, codec, digest, due, names, requests, store, tally};
-pub use protocol::{command, entry, event, labels, limits, problem, rejection, reply};
+pub use protocol::{command, entry, event, labels, limits, problem, rejection, reply, sealed};
 pub use storage::retention;
 pub use work::{
     agents, audit, consent, endings, notifications, pauses, principles, repos, saved_entries,

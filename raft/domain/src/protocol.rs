@@ -11,6 +11,7 @@ pub(crate) mod omitted;
 pub mod problem;
 pub mod rejection;
 pub mod reply;
+pub mod sealed;
 pub(crate) mod stages;
 pub(crate) mod texts;
 

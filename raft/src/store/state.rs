@@ -17,10 +17,11 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
+use nexus_domain::sealed::{Sealed, Unseal};
 use nexus_domain::{Direction, Fault, KeyRange, Read};
 use rocksdb::{Cache, DB, ErrorKind, WriteBatch};
 use tokio::time::Instant;
@@ -70,6 +71,8 @@ pub(crate) struct StateStore {
     /// The state version of this binary.
     version: u32,
     current: RwLock<Arc<Generation>>,
+    /// The node's keys, with which views decrypt texts.
+    keyring: OnceLock<Arc<dyn Unseal>>,
     /// The state that a test shows to queries, in place of the current one.
     #[cfg(feature = "testing")]
     shown: RwLock<Option<Arc<Generation>>>,
@@ -178,11 +181,12 @@ impl Generation {
     fn view<T>(
         &self,
         limit: Option<Duration>,
+        keyring: Option<&dyn Unseal>,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let snapshot = DB::snapshot(self);
         let budget = limit.map(|limit| Budget::new(limit, Instant::now()));
-        query(&View { snapshot: &snapshot, generation: self, budget })
+        query(&View { snapshot: &snapshot, generation: self, budget, keyring })
     }
 
     /// Reads a row as it was at a sequence number: from the cache, or else with `load`.
@@ -290,6 +294,7 @@ impl StateStore {
             cache: cache.clone(),
             version: nexus_domain::STATE_VERSION,
             current,
+            keyring: OnceLock::new(),
             #[cfg(feature = "testing")]
             shown: RwLock::default(),
         })
@@ -298,6 +303,15 @@ impl StateStore {
     /// Sets the state version, so that a test can play another release.
     pub(crate) fn with_version(self, version: u32) -> Self {
         Self { version, ..self }
+    }
+
+    /// Lets views decrypt texts. Only the first call has an effect.
+    pub(crate) fn set_keyring(&self, keyring: Arc<dyn Unseal>) {
+        self.keyring.get_or_init(|| keyring);
+    }
+
+    fn keyring(&self) -> Option<&dyn Unseal> {
+        Some(&**self.keyring.get()?)
     }
 
     /// Returns the state version to which older states are converted.
@@ -367,7 +381,7 @@ impl StateStore {
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        self.current().view(None, query)
+        self.current().view(None, self.keyring(), query)
     }
 
     /// Runs a query that may take long, depending on the caller: after [`QUERY_TIMEOUT`] it reads
@@ -379,7 +393,7 @@ impl StateStore {
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        self.queried().view(Some(QUERY_TIMEOUT), query)
+        self.queried().view(Some(QUERY_TIMEOUT), self.keyring(), query)
     }
 
     fn queried(&self) -> Arc<Generation> {
@@ -462,6 +476,7 @@ pub struct View<'a> {
     /// The time limit. While a view exists, the disk keeps everything that was deleted or replaced
     /// since it was opened.
     budget: Option<Budget>,
+    keyring: Option<&'a dyn Unseal>,
 }
 
 impl std::fmt::Debug for View<'_> {
@@ -514,6 +529,10 @@ impl Read for View<'_> {
             Ok(row)
         }))
     }
+
+    fn unseal(&self, sealed: &Sealed) -> Option<String> {
+        self.keyring?.unseal(sealed)
+    }
 }
 
 impl Read for Generation {
@@ -554,7 +573,7 @@ mod tests {
         let store = StateStore::open(folder.path(), &rocks::cache()).unwrap();
         store.current().put(b"key", b"value").unwrap();
         let probe = |limit| {
-            store.current().view(limit, |view| {
+            store.current().view(limit, None, |view| {
                 let rows = view.scan(KeyRange::prefix(b"k"), Direction::Forward).count();
                 Ok((view.get(b"key")?, rows))
             })
@@ -564,7 +583,7 @@ mod tests {
         assert_eq!(probe(Some(QUERY_TIMEOUT)), Ok((value, 1)));
         let late = probe(Some(Duration::ZERO)).unwrap_err();
         assert!(late.what.contains("longer than 5 s"), "{late}");
-        let scanned = store.current().view(Some(Duration::ZERO), |view| {
+        let scanned = store.current().view(Some(Duration::ZERO), None, |view| {
             view.scan(KeyRange::prefix(b"k"), Direction::Forward).collect::<Result<Vec<_>, _>>()
         });
         assert!(scanned.is_err(), "{scanned:?}");

@@ -17,6 +17,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
+use crate::protocol::sealed::Sealed;
+
 /// A storage fault: the state cannot be read or written. It stops the node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("state cannot be used: {what} (key {key})")]
@@ -100,6 +102,12 @@ pub trait Read {
 
     /// Scans a range lazily.
     fn scan(&self, range: KeyRange, direction: Direction) -> Rows<'_>;
+
+    /// Decrypts a text, if the reader has a key for it. The store of `apply` never has one, because
+    /// every node must get the same result.
+    fn unseal(&self, _sealed: &Sealed) -> Option<String> {
+        None
+    }
 }
 
 /// A state that can be read and written.
@@ -135,6 +143,10 @@ impl<R: Read + ?Sized> Read for &R {
 
     fn scan(&self, range: KeyRange, direction: Direction) -> Rows<'_> {
         (**self).scan(range, direction)
+    }
+
+    fn unseal(&self, sealed: &Sealed) -> Option<String> {
+        (**self).unseal(sealed)
     }
 }
 

@@ -62,6 +62,10 @@ pub(crate) enum TableId {
     Voters = 0x13,
     Signers = 0x14,
 
+    // cluster/keys
+    PersonKeys = 0xb0,
+    PublishedKeys = 0xb1,
+
     // conversation/conversations
     Callers = 0x18,
     Names = 0x19,

@@ -132,6 +132,10 @@ impl Read for BoardView<'_> {
     fn scan(&self, range: KeyRange, direction: Direction) -> Rows<'_> {
         self.state.scan(range, direction)
     }
+
+    fn unseal(&self, sealed: &nexus_domain::sealed::Sealed) -> Option<String> {
+        self.state.unseal(sealed)
+    }
 }
 
 /// The settings that decide whether a worker can start a new task.

@@ -1,0 +1,1 @@
+//! Properties of encryption and of the key file.
