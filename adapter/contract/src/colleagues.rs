@@ -53,10 +53,8 @@ pub struct MachinePermissions {
     pub grants: Vec<Grant>,
     /// True if its tasks, settings and pushes need no consent.
     pub is_trusted: bool,
-    /// True if its tasks need consent even in a sandbox.
+    /// True if it is denied, and so not trusted whoever owns it.
     pub is_denied: bool,
-    /// The repositories in which its tasks run without consent, in a sandbox or container.
-    pub sandboxed_repositories: Vec<String>,
     /// The unfinished tasks whose changes from it have a single consent.
     pub tasks: Vec<String>,
     /// The active meetings in which an agent of this machine may answer for it.
@@ -68,10 +66,7 @@ impl MachinePermissions {
     #[must_use]
     pub fn has_any(&self) -> bool {
         self.is_trusted
-            || !(self.grants.is_empty()
-                && self.sandboxed_repositories.is_empty()
-                && self.tasks.is_empty()
-                && self.meetings.is_empty())
+            || !(self.grants.is_empty() && self.tasks.is_empty() && self.meetings.is_empty())
     }
 }
 

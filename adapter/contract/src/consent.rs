@@ -40,6 +40,8 @@ pub struct ConsentRequest {
     pub kind: ConsentKind,
     /// The machines that chose the code.
     pub from: Vec<String>,
+    /// The people to whom those machines belong. A machine without an owner has its own name.
+    pub people: Vec<String>,
     /// The machines for which an answer counts.
     pub machines: Vec<String>,
     /// The id of the task, if the request is about one.
@@ -57,11 +59,13 @@ pub struct ConsentRequest {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ConsentList {
-    /// The requests, including those of machines on which this one has `steer`.
+    /// The requests, including those of the owner's other machines.
     pub requests: Vec<ConsentRequest>,
     /// The machines that need no consent.
     pub trusted: Vec<String>,
-    /// The machines whose tasks need consent even in a sandbox.
+    /// The people to whom the owner always consents.
+    pub trusted_people: Vec<String>,
+    /// The machines that are not trusted, whoever owns them.
     pub denied: Vec<String>,
     /// True if permanent machines need no consent, unless they are denied.
     pub trusts_all: bool,
@@ -76,7 +80,7 @@ pub struct ConsentList {
 pub enum Answer {
     /// Consent to this change.
     Once,
-    /// Consent to this change, and to all later ones from the same machines.
+    /// Consent to this change, and to all later ones from the same people.
     Always,
     /// No consent to this change.
     Decline,
@@ -104,10 +108,10 @@ impl Body for ConsentAnswer {
     }
 }
 
-/// A request to always consent to one machine, or to all permanent ones.
+/// A request to always consent to a person, to one machine, or to all permanent machines.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TrustRequest {
-    /// The machine's name.
+    /// The name of a machine, or else of a person. `person:NAME` is always a person.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<String>,
     /// True for all permanent machines, including those that join later.

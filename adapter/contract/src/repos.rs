@@ -112,7 +112,8 @@ pub struct AddRequest {
     /// The changes to this machine's sandbox and rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub environment: Option<EnvironmentRequest>,
-    /// The only people who may approve tasks, as `NAME@MACHINE`; empty for no restriction.
+    /// The only people who may approve tasks, as `NAME` or `NAME@MACHINE`; empty for all who
+    /// have added the repository.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approvers: Option<Vec<String>>,
     /// The read-only profile that reviews each submission before its approver; empty for none.
@@ -238,7 +239,8 @@ pub struct RepoView {
     /// The profile that reviews each submission before its approver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reviewer: Option<String>,
-    /// The only people who may approve tasks, as `NAME@MACHINE`; empty for no restriction.
+    /// The only people who may approve tasks, as `NAME` or `NAME@MACHINE`; empty for all who
+    /// have added the repository.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub approvers: Vec<String>,
     /// The change of settings that is not in force yet.

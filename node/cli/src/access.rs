@@ -9,9 +9,9 @@ use crate::person::{CallerArgs, PersonArgs};
 use crate::{Exit, Failure, LocalArgs, profile};
 
 const AFTER_HELP: &str = "\
-Another machine needs a permission to see or control the agents of this one. It needs your consent
-to run its tasks, settings or commits here outside a sandbox, or to push with your credentials.
-A machine with the `steer` permission needs no consent. Machines that joined with --mine have it.
+Another machine needs a permission to see or control the agents of this one. Another person needs
+your consent to run tasks, settings or commits here, or to push with your credentials. Your own
+machines need no consent, and neither does a machine with the `steer` permission.
 
 Examples:
   nexus access                          List all that each other machine may do here
@@ -19,8 +19,8 @@ Examples:
   nexus access allow ci read,send --folder /srv/shop --for 7d
   nexus access consent                  Show the requests for consent, with their changes
   nexus access consent task-12-1        Consent to one change
-  nexus access trust desk               Never ask for consent to changes from desk
-  nexus access deny desk                Revoke all permissions and all consent";
+  nexus access trust ben                Never ask for consent to changes from ben
+  nexus access deny ben                 Revoke all permissions and all consent";
 
 /// Arguments of `nexus access`.
 #[derive(Debug, clap::Args)]
@@ -43,14 +43,14 @@ enum Verb {
     /// Grant permission to see or control this machine's agents
     #[command(alias = "grant")]
     Allow(permissions::AllowArgs),
-    /// Revoke the permissions of a machine or person, and your consent to a machine
+    /// Revoke the permissions of a machine or person, and your consent to them
     #[command(alias = "revoke")]
     Deny(permissions::DenyArgs),
     /// Show the requests for consent, or consent to one
     Consent {
         /// The request's id
         id: Option<String>,
-        /// Also consent to all later changes from the same machines
+        /// Also consent to all later changes from the same people
         #[arg(long, requires = "id")]
         always: bool,
         #[command(flatten)]
@@ -63,7 +63,7 @@ enum Verb {
         #[command(flatten)]
         actor: Actor,
     },
-    /// Consent to all changes from a machine, which can then run commands as you
+    /// Consent to all changes from a person or machine, who can then run commands as you
     Trust {
         #[command(flatten)]
         machines: consent::TrustArgs,

@@ -13,9 +13,6 @@ use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
-/// The other machines that `access consent --always` and `access deny` reach.
-pub(crate) const STEERED_MACHINES: &str = "any machine where this one has `steer` (as with --mine)";
-
 /// A question or a decision about consent.
 #[derive(Debug)]
 pub(crate) enum Request {
@@ -25,7 +22,7 @@ pub(crate) enum Request {
     Give {
         /// The request's id
         id: String,
-        /// Also consent to all later changes from the same machines
+        /// Also consent to all later changes from the same people
         always: bool,
     },
     /// Decline a request
@@ -33,14 +30,14 @@ pub(crate) enum Request {
         /// The request's id
         id: String,
     },
-    /// Consent to all changes from a machine, which can then run commands as you
+    /// Consent to all changes from a person or machine, who can then run commands as you
     Always(TrustArgs),
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct TrustArgs {
-    /// The machine's name
-    #[arg(required_unless_present = "all")]
+    /// A person, with all their machines, or one machine. person:NAME is always a person
+    #[arg(required_unless_present = "all", value_name = "WHO")]
     machine: Option<String>,
     /// Consent to all permanent machines, including those that join later
     #[arg(long, conflicts_with = "machine")]
@@ -74,7 +71,7 @@ pub(crate) async fn send(
     show_trusted(&list, out);
     if !list.denied.is_empty() {
         let denied = list.denied.join(", ");
-        out.line(&format!("Tasks from {denied} need your consent even in a sandbox."));
+        out.line(&format!("You have denied {denied}."));
     }
     if list.requests.is_empty() {
         out.line("Nothing waits for your consent.");
@@ -102,13 +99,13 @@ pub(crate) async fn send_answer(
         out.value(&request);
         return Ok(Exit::Done);
     }
-    let from = request.from.join(", ");
+    let from = request.people.join(", ");
     let action = action(&request);
     let done = if answer == Answer::Decline { "Declined" } else { "Consented to" };
     out.line(&format!("{done} the request from {from} to {action}."));
     if answer == Answer::Always {
-        out.line(&format!("You always consent to {from}, here and on {STEERED_MACHINES}."));
-        out.hint("to withdraw that on all of them, run `nexus access deny MACHINE` here");
+        out.line(&format!("You always consent to {from}, on all your machines."));
+        out.hint("to withdraw that, run `nexus access deny NAME`");
     }
     Ok(Exit::Done)
 }
@@ -118,8 +115,11 @@ pub(crate) fn show_trusted(list: &ConsentList, out: &mut Out) {
     if list.trusts_all {
         out.line("You always consent to permanent machines, unless you deny them.");
     }
+    if !list.trusted_people.is_empty() {
+        out.line(&format!("You always consent to {}.", list.trusted_people.join(", ")));
+    }
     if !list.trusted.is_empty() {
-        out.line(&format!("You always consent to {}.", list.trusted.join(", ")));
+        out.line(&format!("These machines need no consent: {}.", list.trusted.join(", ")));
     }
 }
 
@@ -132,13 +132,13 @@ pub(crate) fn show_request(request: &ConsentRequest, out: &mut Out) {
 
 /// Shows a request with its change.
 pub(crate) fn describe_request(request: &ConsentRequest, out: &mut Out) {
-    let ConsentRequest { id, from, change, .. } = request;
-    out.line(&format!("Request {id} from {}, to {}:", from.join(", "), action(request)));
+    let ConsentRequest { id, people, change, .. } = request;
+    out.line(&format!("Request {id} from {}, to {}:", people.join(", "), action(request)));
     show_change(change, out);
     match request.kind {
         ConsentKind::Task => out.line(
-            "Without a sandbox, this task runs commands as you. In a sandbox or container, it can \
-             read the credentials that you pass in.",
+            "This task spends your tokens, and can read the credentials that you pass in. Without \
+             a sandbox, it runs commands as you.",
         ),
         ConsentKind::Push => out.line(
             "The push uses your credentials. Without a sandbox, the check also runs this task's \

@@ -114,7 +114,38 @@ impl Grants {
                 .ask(by, Some(&member.name), AgentRequest::DecideAccess(request))
                 .await;
         }
+        if request.rights.is_empty() {
+            let machines = self.machines_of_person(&request.who)?;
+            if !machines.is_empty() {
+                request.who = format!("{PERSON}{}", request.who.trim());
+            }
+            for who in machines {
+                let denial = RightsRequest { who, ..RightsRequest::default() };
+                Box::pin(self.grant_locally(by, &denial, None)).await?;
+            }
+        }
         self.grant_locally(by, &request, request_id).await
+    }
+
+    /// Returns the names of a colleague's machines, unless a machine has the colleague's name.
+    fn machines_of_person(&self, name: &str) -> Result<Vec<String>, ApiError> {
+        let cluster = &self.context.cluster;
+        let members = cluster.read_local(|view| nexus_domain::cluster::members(view));
+        let members = members.map_err(errors::read_failed)?;
+        let name = name.trim().to_lowercase();
+        let person = Some(format!("{PERSON}{name}"));
+
+        let owned = members.iter().filter(|it| it.temporary.is_none() && it.owner == person);
+        let owned: Vec<_> = owned.map(|it| it.id).collect();
+        let is_machine = members.iter().any(|it| it.name.eq_ignore_ascii_case(&name));
+        if is_machine || owned.contains(&cluster.node()) {
+            return Ok(Vec::new());
+        }
+        let theirs = members.into_iter().filter(|it| {
+            let inviter = it.invited_by.filter(|_| it.temporary.is_some());
+            it.id != cluster.node() && owned.contains(&inviter.unwrap_or(it.id))
+        });
+        Ok(theirs.map(|it| it.name).collect())
     }
 
     /// Approves an access request on this machine or another one, by adding to the requesting

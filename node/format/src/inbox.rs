@@ -298,7 +298,7 @@ fn access_item(request: &AccessRequestView) -> Item {
 /// Returns the item of a request for consent. It leaves out the change, which may be a command.
 fn consent_item(request: &ConsentRequest) -> Item {
     let base = item(ItemKind::Consent, key("consent", &request.id), &request.title);
-    Item { from: one_line(&request.from.join(", ")), at: request.at.clone(), ..base }
+    Item { from: one_line(&request.people.join(", ")), at: request.at.clone(), ..base }
 }
 
 fn draft_item(meeting: &Meeting) -> Item {

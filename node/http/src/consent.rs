@@ -23,7 +23,11 @@ pub(super) fn routes() -> Routes<Arc<Shared>> {
     Routes::default()
         .get(PATH_CONSENT, list, "List the requests for consent, and the trusted machines")
         .post(PATH_CONSENT_ANSWER, answer, "Answer a request for consent (`id`, `answer`)")
-        .post(PATH_CONSENT_TRUST, trust, "Always consent to other machines (`machine` or `all`)")
+        .post(
+            PATH_CONSENT_TRUST,
+            trust,
+            "Always consent to a person or machine (`machine` or `all`)",
+        )
 }
 
 async fn list(State(shared): State<Arc<Shared>>) -> Result<Json<ConsentList>, ErrorResponse> {

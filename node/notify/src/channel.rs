@@ -13,7 +13,7 @@ use nexus_contract::inbox::{Item, ItemKind};
 use nexus_domain::command::NotificationCommand;
 use nexus_domain::command::agents::Level;
 use nexus_domain::notifications::{self, Deliveries, Marks};
-use nexus_domain::{Event, Fault, NodeId, Read, agents, decisions};
+use nexus_domain::{Event, Fault, NodeId, Read, agents, consent, decisions};
 use nexus_node_core::errors;
 use nexus_node_format::inbox::{Subject, entries};
 use nexus_node_format::time;
@@ -248,15 +248,15 @@ impl<'a> Channel<'a> {
     }
 
     /// Returns the style of a notification. Only this machine's web UI shows its access requests.
-    /// A machine that has `steer` here also shows its requests for consent.
+    /// The owner's other machines also show its requests for consent.
     fn style<'t>(&'t self, target: &'t Target, items: &[Item]) -> Style<'t> {
         let style = self.notifier.style(target);
         let Target::Webhook(webhook) = target else { return style };
         let cluster = &self.notifier.context.cluster;
         let node = webhook.node;
-        let level = cluster.read_local(|view| agents::level(view, cluster.node(), node, None));
-        let has_steer = matches!(level, Ok(Some(Level::Steer)));
-        let is_local = |it: &Item| is_request(it) || (it.kind == ItemKind::Consent && !has_steer);
+        let answers = cluster.read_local(|view| consent::answers_for(view, node, cluster.node()));
+        let is_shown = answers.unwrap_or(false);
+        let is_local = |it: &Item| is_request(it) || (it.kind == ItemKind::Consent && !is_shown);
         if node != cluster.node() && items.iter().all(is_local) {
             return Style { link: self.notifier.local_url(), ..style };
         }

@@ -12,13 +12,8 @@ use crate::error::RepoError;
 use crate::log::target_of;
 
 /// Fails with [`RepoError::NeedsConsent`] unless this machine's owner has consented to a subject.
-pub(crate) fn require(
-    cluster: &Cluster,
-    subject: &Subject,
-    is_confined: bool,
-) -> Result<(), RepoError> {
-    let missing =
-        cluster.read_local(|view| consent::missing(view, cluster.node(), subject, is_confined))?;
+pub(crate) fn require(cluster: &Cluster, subject: &Subject) -> Result<(), RepoError> {
+    let missing = cluster.read_local(|view| consent::missing(view, cluster.node(), subject))?;
     if missing.is_empty() {
         return Ok(());
     }
@@ -40,15 +35,15 @@ pub(crate) fn require(
     })
 }
 
-/// Requires consent to run or publish exactly this state of a target branch, without confinement.
+/// Requires consent to run or publish exactly this state of a target branch.
 pub(crate) fn require_head(
     cluster: &Cluster,
     repo: &RepoId,
     target: &Target,
 ) -> Result<(), RepoError> {
     let branch = target.branch.as_str();
-    require(cluster, &Subject::Settings(repo.clone()), false)?;
-    require(cluster, &head_subject(cluster, repo, branch)?, false)?;
+    require(cluster, &Subject::Settings(repo.clone()))?;
+    require(cluster, &head_subject(cluster, repo, branch)?)?;
     // The consent is for the current head, which may have replaced one that had none.
     if target_of(cluster, repo, Some(branch))?.head.commit != target.head.commit {
         return Err(RepoError::Conflict(format!("{branch} has moved in the meantime: try again")));
@@ -62,8 +57,8 @@ pub(crate) fn require_push(
     repo: &RepoId,
     tasks: &[TaskId],
 ) -> Result<(), RepoError> {
-    require(cluster, &Subject::Settings(repo.clone()), false)?;
-    tasks.iter().try_for_each(|task| require(cluster, &Subject::Push(*task), false))
+    require(cluster, &Subject::Settings(repo.clone()))?;
+    tasks.iter().try_for_each(|task| require(cluster, &Subject::Push(*task)))
 }
 
 /// Returns whether the owner has declined the current head of a target branch.

@@ -1,5 +1,5 @@
-//! Tells the log the two facts about consent that only this machine knows: whether its work is
-//! confined, and whether a head from another machine needs the owner. `head_change` shows the head.
+//! Tells the log whether a head from another machine needs the owner, which only this machine can
+//! find out. `head_change` shows the head.
 
 mod head_change;
 
@@ -21,15 +21,12 @@ use tokio::time::timeout;
 use crate::consent::is_head_declined;
 use crate::consent_gate::ConsentGate;
 use crate::containers::Containers;
-use crate::environments::Environments;
 use crate::error::{RepoError, blocking};
 use crate::jobs::run_due;
 use crate::log::{repository, wait_for_event};
 use crate::origins::Origins;
 use crate::replicas::Replicas;
 
-/// The interval for noticing that the owner has edited a file which affects confinement.
-const EXPOSURE_INTERVAL: Duration = Duration::from_secs(60);
 /// The first and the longest delay before a write or a fetch is repeated.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
@@ -42,7 +39,6 @@ pub(crate) struct ConsentReports<'a> {
     pub(crate) context: &'a Context,
     pub(crate) gate: &'a ConsentGate,
     pub(crate) containers: &'a Containers,
-    pub(crate) environments: &'a Environments,
     pub(crate) replicas: &'a Replicas,
     pub(crate) origins: &'a Origins,
 }
@@ -68,33 +64,7 @@ impl ConsentReports<'_> {
             }
             due
         };
-        let heads = run_due(self.context.cluster.background_hints(), may_change_consent, due);
-        tokio::join!(heads, self.report_exposure().boxed());
-    }
-
-    async fn report_exposure(&self) {
-        let cluster = &self.context.cluster;
-        let mut hints = cluster.background_hints();
-        let mut backoff = Backoff::new(RETRY_DELAY, EXPOSURE_INTERVAL);
-        loop {
-            let added = cluster.read_local(|view| added(view, cluster.node())).unwrap_or_default();
-            let mut delay = if added.is_empty() { Duration::MAX } else { EXPOSURE_INTERVAL };
-            for repo in added {
-                let is_confined = self.gate.is_confined(&repo.id);
-                let logged = repo.holder(cluster.node()).is_some_and(|holder| holder.is_confined);
-                if logged != is_confined {
-                    let report = ConsentCommand::SetConfined { repo: repo.id, is_confined };
-                    match self.propose(report).await {
-                        Ok(()) => backoff.reset(),
-                        Err(_) => delay = delay.min(backoff.next()),
-                    }
-                }
-            }
-            tokio::select! {
-                _elapsed = timeout(delay, wait_for_event(&mut hints, may_change_consent)) => {}
-                () = self.environments.exposure_changed.notified() => {}
-            }
-        }
+        run_due(self.context.cluster.background_hints(), may_change_consent, due).await;
     }
 
     /// Accepts a head or asks the owner, and returns once the head has consent or has moved.
@@ -102,7 +72,7 @@ impl ConsentReports<'_> {
         let mut backoff = Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX);
         let mut has_asked = false;
         let is_needed = || self.is_needed(&head).unwrap_or(false);
-        // A confined worker accepts origin's commits too, before it lands tasks on top of them.
+        // Origin's commits are accepted even if the owner has declined them.
         let mut is_open = self.wait(&head, || self.gets_work(&head) || is_needed()).await;
         while is_open {
             let delay = match self.settle(&head, &mut has_asked).boxed().await {
@@ -167,15 +137,11 @@ impl ConsentReports<'_> {
         }
         let key = (repo.clone(), head.name.clone());
         let was_refused = self.gate.refused_heads.borrow().contains(&key);
-        if was_refused
-            || self.environments.read(repo).is_ok_and(|local| local.trial_lacked_consent)
-            || (self.has_devcontainer(repo)? && self.containers.rules()?.allows_builds)
-        {
+        if was_refused || (self.has_devcontainer(repo)? && self.containers.rules()?.allows_builds) {
             return Ok(true);
         }
-        Ok(!self.gate.is_confined(repo)
-            && (self.gets_work(head)
-                || cluster.read_local(|view| has_unchecked_push(view, repo, cluster.node()))?))
+        Ok(self.gets_work(head)
+            || cluster.read_local(|view| has_unchecked_push(view, repo, cluster.node()))?)
     }
 
     fn is_asked(&self, head: &Head) -> bool {
@@ -247,7 +213,7 @@ fn added(state: &dyn Read, node: NodeId) -> Result<Vec<Repository>, Fault> {
     Ok(all)
 }
 
-/// Returns the heads that a machine may not run without confinement.
+/// Returns the heads that lack a machine's consent.
 fn heads(state: &dyn Read, node: NodeId) -> Result<Vec<Head>, Fault> {
     let mut found = Vec::new();
     for row in added(state, node)? {
@@ -255,7 +221,7 @@ fn heads(state: &dyn Read, node: NodeId) -> Result<Vec<Head>, Fault> {
             let repo = row.id.clone();
             let branch = (position > 0).then(|| target.branch.clone());
             let subject = Subject::Head(repo.clone(), branch.clone());
-            if !consent::missing(state, node, &subject, false)?.is_empty() {
+            if !consent::missing(state, node, &subject)?.is_empty() {
                 found.push(Head { repo, name: target.branch, branch, tip: target.head });
             }
         }

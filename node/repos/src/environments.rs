@@ -3,6 +3,7 @@
 //! A container comes from the log. Everything else is the choice of this machine's owner, and so is
 //! kept in a local file that no other machine can change. `rules` validates those choices.
 
+mod confinement;
 pub(crate) mod rules;
 
 use std::collections::BTreeMap;
@@ -63,9 +64,6 @@ pub(crate) struct Local {
     /// The description of that trial's container, if it had one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) container: Option<String>,
-    /// True if that trial failed while the head had no consent to run outside the sandbox.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) trial_lacked_consent: bool,
     /// The agent that this machine ran until `--max-agents 0`. The log has it only for workers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) idle_agent: Option<IdleAgent>,
@@ -118,8 +116,6 @@ pub struct Environments {
     unreachable: Mutex<BTreeMap<RepoId, (String, String, Instant)>>,
     /// Wakes the worker when the result of [`Self::check_usable`] may have changed.
     pub changed: Notify,
-    /// Wakes the job that tells the log whether this machine's work is confined.
-    pub(crate) exposure_changed: Notify,
 }
 
 impl Environments {
@@ -134,7 +130,6 @@ impl Environments {
             writing: Mutex::default(),
             unreachable: Mutex::default(),
             changed: Notify::new(),
-            exposure_changed: Notify::new(),
         })
     }
 
@@ -344,7 +339,6 @@ impl Environments {
             baseline: old.baseline.clone(),
             trial_additions: old.trial_additions.clone(),
             container: old.container.clone(),
-            trial_lacked_consent: old.trial_lacked_consent,
             idle_agent: old.idle_agent.clone(),
         };
         Ok(if new == old { new } else { Local { baseline: None, ..new } })
@@ -386,7 +380,6 @@ impl Environments {
         fs::create_dir_all(&folder)
             .and_then(|()| nexus_rt::write_atomic(&file, &serde_json::to_vec_pretty(&new)?, 0o600))
             .map_err(file_error(&file))?;
-        self.exposure_changed.notify_one();
         Ok(())
     }
 

@@ -79,7 +79,7 @@
 //!   belongs to no approved task is pushed only if a person has confirmed it.
 //! - A flake, a red base or a machine's fault uses up none of a task's tries. No task is stuck
 //!   without an Inbox item.
-//! - Another machine's code runs unconfined, or is pushed, only with consent. Missing consent never
+//! - Another person's code runs, or is pushed, only with consent. Missing consent never
 //!   counts as a failure.
 //! - A container never gets the refresh token of Claude Code or Codex.
 //! - nexus trusts the git config of the owner's clone, but never that of a workspace.

@@ -62,7 +62,7 @@ impl Repos {
         let containers = Containers::new(context, &replicas, homes);
         let environments = Environments::new(context, &containers, &homes.user);
         let folders = WorkspaceFolders::prepare(&context.data, &homes.user);
-        let gate = ConsentGate::new(&context.cluster, &containers, &environments);
+        let gate = ConsentGate::new(&context.cluster, &environments);
         let checks = Checks::new(context, &replicas, &containers, &environments, &gate, &folders);
         let previews = Previews::new(context, &replicas, &checks);
         let origins = Origins::new(context, &replicas, &checks);
@@ -111,7 +111,6 @@ impl Repos {
             context: &self.context,
             gate: &self.gate,
             containers: &self.containers,
-            environments: &self.environments,
             replicas: &self.replicas,
             origins: &self.origins,
         };

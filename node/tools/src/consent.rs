@@ -2,10 +2,11 @@
 //! because only a person may answer.
 
 use data_encoding::HEXLOWER;
+use nexus_contract::browsers::PERSON;
 use nexus_contract::consent::{Answer, ConsentKind, ConsentList, ConsentRequest};
-use nexus_contract::{ApiError, ErrorCode, Hint};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint};
 use nexus_domain::command::consent::{self as logged, ConsentCommand, Subject};
-use nexus_domain::{Actor, Command, Fault, NodeId, Read, consent, people};
+use nexus_domain::{Actor, Command, Fault, NodeId, Read, cluster, consent, people};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, Context, errors};
@@ -63,14 +64,23 @@ pub async fn answer(
     Ok(describe(request, &machines))
 }
 
-/// Always consents to one machine, or with `None` to all permanent machines.
+/// Always consents to a machine or a person, or with `None` to all permanent machines.
 ///
 /// # Errors
-/// If the machine is unknown or is this one, or no quorum answers.
+/// If the name is unknown or is that of this machine, or no quorum answers.
 #[boxed]
 pub async fn trust(context: &Context, by: &str, name: Option<&str>) -> Result<(), ApiError> {
     let by = checked_person(by)?;
-    let machines = context.read(|view| Machines::load(view)).await?.value;
+    let read = context.read(|view| Ok((Machines::load(view)?, cluster::members(view)?)));
+    let (machines, members) = read.await?.value;
+    if let Some(name) = name.filter(|name| machines.find(name).is_err()) {
+        let name = name.to_lowercase();
+        let person = format!("{PERSON}{}", name.strip_prefix(PERSON).unwrap_or(&name));
+        if members.iter().any(|it| it.owner.as_ref() == Some(&person)) {
+            return propose(context, ConsentCommand::TrustPerson { person, by }).await;
+        }
+    }
+
     let machine = name.map(|name| machines.find(name)).transpose()?;
     if let Some(name) = name
         && machine == Some(context.cluster.node())
@@ -90,7 +100,9 @@ pub(crate) fn requests(state: &dyn Read, node: NodeId) -> Result<Vec<ConsentRequ
 fn load(state: &dyn Read, node: NodeId) -> Result<ConsentList, Fault> {
     let standing = consent::standing(state, node)?;
     let machines = Machines::load(state)?;
+    let people = standing.people.iter().filter_map(|id| id.caller_kind().person());
     Ok(ConsentList {
+        trusted_people: people.map(str::to_owned).collect(),
         requests: requests(state, node)?,
         trusted: machines.names(&standing.trusted),
         denied: machines.names(&standing.denied),
@@ -111,6 +123,7 @@ fn describe(request: consent::Request, machines: &Machines) -> ConsentRequest {
         kind,
         machines: machines.names(&request.machines),
         from: request.from_names,
+        people: request.people,
         task,
         title: request.title,
         change: request.change,

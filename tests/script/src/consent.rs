@@ -32,7 +32,6 @@ pub(super) fn command(
             };
             ConsentCommand::Answer { subject: request.subject, revision, answer, by }
         }
-        "confined" => ConsentCommand::SetConfined { repo: repo(args), is_confined: true },
         "ask-head" => {
             let commit = commit(&words(args));
             let text = words(args);

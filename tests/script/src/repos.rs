@@ -129,7 +129,7 @@ fn add(args: &mut ArgumentConsumer<'_>) -> Result<AddRepo> {
         has_serial_checks: key(args, "serial")?,
         approvers: args
             .take_key("approver")
-            .map(|name| vec![Approver { person: format!("person:{name}"), node: NodeId(1) }]),
+            .map(|name| vec![Approver { person: format!("person:{name}"), node: Some(NodeId(1)) }]),
         ..RepoSettings::default()
     };
     Ok(AddRepo {

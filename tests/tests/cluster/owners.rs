@@ -75,13 +75,18 @@ async fn grant_to_a_persons_name_is_refused_with_their_machines() {
     for (line, said) in [
         ("access allow Ben read", advice),
         ("access allow ben read --for 1h", advice),
-        ("access deny ben", advice),
         // Her only machine is this one, which needs no grant.
         ("access allow ann read", "unknown machine \"ann\""),
     ] {
         let refused = desk.nexus(&line.split(' ').collect::<Vec<_>>()).await;
         assert!(refused.code() == 1 && refused.stderr.contains(said), "{refused}");
     }
+
+    let trusted = desk.nexus(&["access", "trust", "Ben", "--json"]).await.success().json();
+    assert_eq!([&trusted["trustedPeople"][0], &trusted["trusted"][0]], ["ben", "lap"]);
+    drop(desk.nexus(&["access", "deny", "ben"]).await.success());
+    let denied = desk.nexus(&["access", "consent", "--json"]).await.success().json();
+    assert!(denied["denied"][0] == "lap" && denied["trustedPeople"][0].is_null(), "{denied}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -48,16 +48,12 @@ fn lines(machine: &MachinePermissions) -> Vec<String> {
     if machine.is_trusted {
         lines.push("runs tasks as you, changes settings and pushes, without asking".to_owned());
     }
-    if !machine.sandboxed_repositories.is_empty() {
-        let names = machine.sandboxed_repositories.join(", ");
-        lines.push(format!("runs tasks in a sandbox without asking, in {names}"));
-    }
     lines.extend(machine.tasks.iter().map(|task| format!("has your consent for task {task}")));
     lines.extend(machine.meetings.iter().map(|it| {
         one_line(&format!("gets answers from {} in the meeting {}", it.agent, it.topic))
     }));
     if machine.is_denied {
-        lines.push("is denied: its tasks need your consent even in a sandbox".to_owned());
+        lines.push("is denied: its tasks need your consent".to_owned());
     }
     if lines.is_empty() {
         lines.push("has no permission or consent of its own".to_owned());

@@ -61,7 +61,7 @@ pub(crate) struct AllowArgs {
 /// Arguments of `nexus access deny`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct DenyArgs {
-    /// A machine, person:NAME@MACHINE, person:NAME, or all
+    /// A machine, a person with all their machines, person:NAME@MACHINE, person:NAME, or all
     who: String,
     #[command(flatten)]
     machine: MachineArgs,
@@ -193,9 +193,7 @@ async fn grant(
     }
     let was_denied = |it: &MachinePermissions| it.is_denied && it.machine.eq_ignore_ascii_case(who);
     if !request.rights.is_empty() && before.machines.iter().any(was_denied) {
-        out.line(&format!(
-            "{who} is no longer denied, so its tasks run in a sandbox without asking."
-        ));
+        out.line(&format!("{who} is no longer denied."));
         if request.seconds.is_some() {
             out.warning(&format!(
                 "the denial does not return when the grant expires: to restore it, run `nexus \
@@ -223,10 +221,7 @@ async fn grant(
             "Tasks, settings and pushes from {who} now need your consent. Its pending settings \
              and its webhooks for this machine's people are deleted."
         ));
-        out.line(&format!(
-            "Consent is also withdrawn on {}, unless {who} has `steer` on it too.",
-            consent::STEERED_MACHINES
-        ));
+        out.line("Consent is withdrawn on all your machines, but permissions only on this one.");
         let cluster = node.get::<ClusterView>(PATH_CLUSTER).await.ok();
         let members = cluster.map(|it| it.members).unwrap_or_default();
         let is_temporary =

@@ -120,8 +120,8 @@ pub(super) struct AddArgs {
     /// repository), replace (use this origin from now on)
     #[arg(long, value_name = "MEANING", value_parser = origin_parser())]
     origin: Option<OriginChoice>,
-    /// Let only these people approve tasks, each on their machine; repeatable; "" for anyone
-    #[arg(long = "approver", value_name = "NAME@MACHINE")]
+    /// Let only these people approve tasks; repeatable; "" for all who have added the repository
+    #[arg(long = "approver", value_name = "NAME")]
     approvers: Option<Vec<String>>,
     /// Have this read-only profile review each task before its approver, on all machines; "" for
     /// none

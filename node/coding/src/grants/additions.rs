@@ -44,8 +44,8 @@ impl Obstacle {
                  run `nexus access allow` on {here}"
             ),
             Self::Denial => format!(
-                "{name} is denied, and a grant would also let its tasks run in a sandbox without \
-                 asking: to accept that, run `nexus access allow` on {here}"
+                "{name} is denied, and a grant would also end that denial: to accept that, \
+                 run `nexus access allow` on {here}"
             ),
         };
         ApiError::new(ErrorCode::Conflict, text)

@@ -3,7 +3,7 @@
 use nexus_contract::colleagues::{AllowedMeeting, MachinePermissions, PermissionList};
 use nexus_contract::rights::Grant;
 use nexus_contract::{ApiError, CallerId as _};
-use nexus_domain::{Fault, NodeId, Read, cluster, consent, meetings, people, repos};
+use nexus_domain::{Fault, NodeId, Read, cluster, consent, meetings, people};
 use nexus_node_core::errors;
 
 use super::Grants;
@@ -31,7 +31,6 @@ fn collect(
 ) -> Result<PermissionList, Fault> {
     let standing = consent::standing(state, own)?;
     let tasks = consent::given_for_tasks(state, own)?;
-    let sandboxed = sandboxed_repositories(state, own)?;
     let mut machines = Vec::new();
     for member in cluster::members(state)?.into_iter().filter(|member| member.id != own) {
         let is_trusted = standing.trusted.contains(&member.id);
@@ -49,29 +48,12 @@ fn collect(
             machine: member.name,
             is_trusted,
             is_denied,
-            sandboxed_repositories: if is_trusted || is_denied {
-                Vec::new()
-            } else {
-                sandboxed.clone()
-            },
             tasks: consented.map(|(task, _)| task.to_string()).collect(),
             meetings,
         });
     }
     machines.sort_by(|one, other| (&one.owner, &one.machine).cmp(&(&other.owner, &other.machine)));
     Ok(PermissionList { machines, unbound, trusts_all: standing.trusts_all })
-}
-
-/// Returns the repositories in which a machine is a confined worker, and so asks for no consent.
-fn sandboxed_repositories(state: &dyn Read, node: NodeId) -> Result<Vec<String>, Fault> {
-    let mut names = Vec::new();
-    for repo in repos::all(state)? {
-        let is_confined = repo.holder(node).is_some_and(|holder| holder.is_confined);
-        if is_confined && repos::workers(state, &repo.id)?.contains(&node) {
-            names.push(repo.name);
-        }
-    }
-    Ok(names)
 }
 
 fn is_bound_to(grant: &Grant, machine: &str) -> bool {

@@ -58,7 +58,7 @@ impl Attempt {
     /// Fails unless this machine's owner lets the task's agent and its commit hooks run.
     pub(crate) fn require_consent(&self, gate: &ConsentGate) -> Result<(), TaskError> {
         let Assignment { task, workflow: work } = &self.assignment;
-        Ok(gate.require_task(work.repo(), task.id, self.agent(), self.image())?)
+        Ok(gate.require_task(work.repo(), task.id)?)
     }
 
     /// Returns the added repository of the task.

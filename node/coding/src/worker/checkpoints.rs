@@ -23,7 +23,7 @@ use nexus_agents::runs::{Fence, Runs};
 use nexus_domain::command::repos::{Checkpoint, Report};
 use nexus_domain::tasks::{self, CodeChange, Stage};
 use nexus_node_core::Context;
-use nexus_node_repos::{ConsentGate, Replicas, RepoError, hold_lease};
+use nexus_node_repos::{Environments, Replicas, RepoError, hold_lease};
 use nexus_rt::Timings;
 use records::{CheckpointId, Records};
 use sessions::TaskSessions;
@@ -60,7 +60,7 @@ pub(crate) struct Checkpoints {
     runs: Runs,
     peers: Arc<Peers>,
     replicas: Arc<Replicas>,
-    gate: Arc<ConsentGate>,
+    environments: Arc<Environments>,
     assignments: Arc<Assignments>,
     sessions: TaskSessions,
     records: Records,
@@ -76,7 +76,7 @@ impl Checkpoints {
             runs: components.runs.clone(),
             peers: Arc::clone(&components.peers),
             replicas: Arc::clone(&components.repos.replicas),
-            gate: Arc::clone(&components.repos.gate),
+            environments: Arc::clone(&components.repos.environments),
             assignments: Arc::clone(assignments),
             sessions: TaskSessions::new(components),
             records: Records::open(context.data.join("coding/checkpoints.json"), &context.jobs),
@@ -133,7 +133,7 @@ impl Checkpoints {
     /// Renews a run's lease, and stops the run when its assignment is over.
     async fn fence_run(&self, assignment: &Assignment, run: &str) -> Infallible {
         let is_confined =
-            assignment.workflow.repo().is_some_and(|repo| self.gate.is_confined(repo));
+            assignment.workflow.repo().is_some_and(|repo| self.environments.is_confined(repo));
         self.hold(assignment, is_confined, |until| self.runs.allow_until(run, until)).await;
         self.runs.stop_with_reason(run, Some(UNASSIGNED));
         std::future::pending().await

@@ -304,9 +304,7 @@ impl FirstReviews {
     }
 
     fn require_consent(&self, job: &Job) -> Result<(), RepoError> {
-        let gate = &self.repos.gate;
-        let profile = &job.profile.settings;
-        gate.require_task(Some(&job.repo), job.task, &profile.agent, profile.image.as_deref())
+        self.repos.gate.require_task(Some(&job.repo), job.task)
     }
 
     fn is_current(&self, job: &Job) -> bool {

@@ -163,7 +163,7 @@ impl TaskRunner {
                 self.assignments.finish(assignment, None, failure(why)).await;
             }
             TaskError::NeedsConsent(why) => {
-                // The log must first learn that this machine is no longer confined.
+                // The log may be about to take the task back, after a change of consent.
                 sleep(RETRY_DELAY).await;
                 self.deliver(assignment, || {
                     let report = Report::Interrupted { why: why.clone() };

@@ -113,14 +113,10 @@ impl Checks {
         self.memory(repo, |it| it.tried_hooks = Some(hooks));
         let baseline = Some(([commands.setup.clone(), commands.check.clone()], found.clone()));
         let trial_additions = Some(commands.additions_text());
-        let trial_lacked_consent = !found.passed()
-            && before.allows_host()
-            && !trial.admission.has_head
-            && self.environments.isolation(repo, None)? == Isolation::Sandbox;
         self.environments.update(repo, |now| {
             // The owner may have changed the rules meanwhile.
             let now = now?;
-            let tried = Local { baseline, trial_lacked_consent, trial_additions, ..now.clone() };
+            let tried = Local { baseline, trial_additions, ..now.clone() };
             Ok(if now == before { tried } else { now })
         })?;
         Ok(found)

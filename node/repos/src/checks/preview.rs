@@ -81,6 +81,11 @@ impl Checks {
         self.require_preview_consent(&job).map(|()| job)
     }
 
+    /// Returns whether a repository's previews hold no credentials, and so may have any visitor.
+    pub(crate) fn is_confined(&self, repo: &RepoId) -> bool {
+        self.environments.is_confined(repo)
+    }
+
     /// Requires the consent that a check of the result would need.
     pub(crate) fn require_preview_consent(&self, job: &PreviewJob) -> Result<(), RepoError> {
         let sandbox = Executor::Sandbox(Box::default());

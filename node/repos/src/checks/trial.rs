@@ -87,11 +87,7 @@ impl Trial<'_> {
     async fn try_host(&self, inside: Baseline) -> Result<Baseline, RepoError> {
         let host = self.checks.environments.host(self.repo)?;
         self.report("outside the sandbox");
-        let result = match self.run_in(host.clone()).await {
-            // The commands stay in the sandbox, and the trial is repeated after the consent.
-            Err(RepoError::NeedsConsent { .. }) if !self.admission.has_head => None,
-            ran => ran?,
-        };
+        let result = self.run_in(host.clone()).await?;
         if result.as_ref().is_none_or(|it| !it.passed) {
             return Ok(Baseline { failed_on_host: result, ..inside });
         }

@@ -158,7 +158,7 @@ impl Host {
         let own = self.node();
         if from == own
             || cluster.read_local(|view| consent::trusts(view, own, from))?
-            || self.checks.gate.is_confined(&job.repo)
+            || self.checks.is_confined(&job.repo)
         {
             return Ok(());
         }

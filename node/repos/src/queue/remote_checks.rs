@@ -74,7 +74,7 @@ impl MergeQueue {
             let is_trusted = consent::trusts(view, cluster.node(), from)?;
             Ok((job.tasks(view)?.iter().map(|task| task.id).collect::<Vec<_>>(), is_trusted))
         })?;
-        if !is_head && !is_trusted && !self.checks.gate.is_confined(&repo) {
+        if !is_head && !is_trusted {
             return Err(RepoError::Unavailable("it does not trust the merger".to_owned()));
         }
         // The commands come from this machine's log, never from the request.

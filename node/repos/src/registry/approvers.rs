@@ -1,4 +1,4 @@
-//! The people who may approve a repository's tasks, written as `NAME@MACHINE`.
+//! The people who may approve a repository's tasks, written as `NAME` or `NAME@MACHINE`.
 
 use nexus_contract::ApiError;
 use nexus_contract::CallerId as _;
@@ -33,10 +33,11 @@ impl Registry {
     }
 }
 
-/// Returns approvers as `NAME@MACHINE`.
+/// Returns approvers as `NAME`, or as `NAME@MACHINE` if they are bound to a machine.
 pub(super) fn names(approvers: &[Approver], machines: &Machines) -> Vec<String> {
     let name = |Approver { person, node }: &Approver| {
-        format!("{}@{}", person.caller_kind().person().unwrap_or(person), machines.name(*node))
+        let machine = node.map(|node| format!("@{}", machines.name(node))).unwrap_or_default();
+        format!("{}{machine}", person.caller_kind().person().unwrap_or(person))
     };
     approvers.iter().map(name).collect()
 }
@@ -47,13 +48,19 @@ fn parse(
     is_known: &dyn Fn(&str) -> bool,
 ) -> Result<Approver, ApiError> {
     let invalid = |fix: &str| ApiError::invalid(format!("invalid approver \"{text:.80}\": {fix}"));
-    let (name, machine) =
-        text.rsplit_once('@').ok_or_else(|| invalid("use NAME@MACHINE, such as anna@desk"))?;
-    let short = format!("{PERSON}{}", value::person(name).map_err(|fix| invalid(&fix))?);
+    let id = |name: &str| match value::person(name) {
+        Ok(name) => Ok(format!("{PERSON}{name}")),
+        Err(fix) => Err(invalid(&fix)),
+    };
+    let Some((name, machine)) = text.rsplit_once('@') else {
+        return Ok(Approver { person: id(text)?, node: None });
+    };
+
+    let short = id(name)?;
     // The person of a common account is called root@desk, which need not be given twice.
     let long = format!("{short}@{}", machine.to_lowercase());
     let person = if is_known(&long) && !is_known(&short) { long } else { short };
-    Ok(Approver { person, node: machines.find(machine)? })
+    Ok(Approver { person, node: Some(machines.find(machine)?) })
 }
 
 #[cfg(test)]
@@ -65,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn approver_is_a_person_on_a_known_machine() {
+    fn approver_is_a_person_alone_or_on_a_known_machine() {
         let machines = Machines::new([(NodeId(2), "desk".to_owned())].into(), BTreeMap::new());
         let parsed = |text: &str| parse(text, &machines, &|id| id == "person:root@desk");
         for (text, person) in [
@@ -74,9 +81,13 @@ mod tests {
             ("root@desk", "person:root@desk"),
             ("root@box@desk", "person:root@box"),
         ] {
-            assert_eq!(parsed(text).unwrap(), Approver { person: person.into(), node: NodeId(2) });
+            assert_eq!(
+                parsed(text).unwrap(),
+                Approver { person: person.into(), node: Some(NodeId(2)) }
+            );
         }
-        for text in ["anna", "@desk", "anna@", "anna@sofa", "an na@desk"] {
+        assert_eq!(parsed("Anna").unwrap(), Approver { person: "person:anna".into(), node: None });
+        for text in ["an na", "@desk", "anna@", "anna@sofa", "an na@desk"] {
             parsed(text).unwrap_err();
         }
     }

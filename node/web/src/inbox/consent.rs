@@ -13,7 +13,7 @@ use crate::visit::Visit;
 
 /// Renders a request. Its change is never clipped, and invisible characters are shown.
 pub(super) fn card(visit: &Visit<'_>, request: &ConsentRequest) -> Markup {
-    let from = ui::isolated(&request.from.join(", "));
+    let from = ui::isolated(&request.people.join(", "));
     let machines = ui::isolated(&request.machines.join(", "));
     let question = match request.kind {
         ConsentKind::Task => strings::consent_task(&from, &machines),

@@ -69,10 +69,6 @@ fn machine_block(machine: &MachinePermissions, has_unbound: bool) -> Markup {
 /// Describes all that a machine may do here, apart from its grants.
 fn consents(machine: &MachinePermissions) -> Vec<String> {
     let mut lines = Vec::from_iter(machine.is_trusted.then(|| strings::is_trusted().to_owned()));
-    if !machine.sandboxed_repositories.is_empty() {
-        let names = ui::listed(machine.sandboxed_repositories.iter().map(String::as_str));
-        lines.push(strings::runs_in_sandbox(names));
-    }
     lines.extend(machine.tasks.iter().map(strings::has_task_consent));
     for meeting in &machine.meetings {
         lines.push(strings::gets_answers(

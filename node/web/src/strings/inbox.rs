@@ -96,14 +96,14 @@ catalogue! {
     recently_answered = "Recently answered", "最近处理的请求";
 
     consent(from) = "{from} asks for consent:", "{from} 请求你同意：";
-    consent_task(from, machines) = "Run this task from {from} on {machines}? Without a sandbox, \
-        it runs commands as you. In a sandbox or container, it can read the credentials that you \
-        pass in.",
-        "要在 {machines} 上运行来自 {from} 的这项任务吗？没有沙箱时，它会以你的身份运行命令。\
-        在沙箱或容器中，它可以读取你传入的凭据。";
-    consent_push(from, machines) = "This task was approved on {from}. Push it to origin with your \
+    consent_task(from, machines) = "Run this task from {from} on {machines}? It spends your \
+        tokens, and can read the credentials that you pass in. Without a sandbox, it runs commands \
+        as you.",
+        "要在 {machines} 上运行来自 {from} 的这项任务吗？它会消耗你的 token，并能读取你传入的凭据。\
+        没有沙箱时，它会以你的身份运行命令。";
+    consent_push(from, machines) = "This task was approved by {from}. Push it to origin with your \
         credentials on {machines}? Without a sandbox, the check also runs its code as you.",
-        "此任务已在 {from} 上获得批准。要使用你在 {machines} 上的凭据将其推送到 origin 吗？\
+        "此任务已由 {from} 批准。要使用你在 {machines} 上的凭据将其推送到 origin 吗？\
         没有沙箱时，检查还会以你的身份运行其代码。";
     consent_settings(from, machines) = "Use these repository settings from {from} on {machines}?",
         "要在 {machines} 上使用来自 {from} 的这些仓库设置吗？";
@@ -114,10 +114,10 @@ catalogue! {
     consent_original = "Original text", "原文";
     consent_once = "Consent once", "仅同意这一次";
     consent_always(from) = "Always for {from}", "始终同意 {from}";
-    consent_always_text(from) = "“Always” lets {from} run commands and push as you, here and on \
-        any machine where this one has steer, until you run nexus access deny.",
-        "选择“始终同意”后，{from} 可以在本机以及本机拥有 steer 权限的机器上\
-        以你的身份运行命令和推送，直到你运行 nexus access deny。";
+    consent_always_text(from) = "“Always” lets {from} run tasks and push as you, on all your \
+        machines, until you run nexus access deny.",
+        "选择“始终同意”后，{from} 可以在你的所有机器上以你的身份运行任务和推送，\
+        直到你运行 nexus access deny。";
     consent_decline = "Decline", "拒绝";
 
     tool = "Tool", "工具";

@@ -63,18 +63,16 @@ catalogue! {
         "你已拒绝 {machine}。向它授权也会解除这一拒绝。";
     confirm_withdrawing(machine) =
         "Withdraw all permissions and consent from {machine}? Its tasks here stop, and then need \
-         your consent even in a sandbox. It can still read and change shared data, such as tasks, \
+         your consent. It can still read and change shared data, such as tasks, \
          until it is removed from the cluster.",
-        "要撤销 {machine} 的全部权限和同意吗？它在本机的任务会停止，之后即使在沙箱中运行也需要你的同意。\
+        "要撤销 {machine} 的全部权限和同意吗？它在本机的任务会停止，之后需要你的同意。\
          在被移出集群之前，它仍可读取和更改任务等共享数据。";
     is_trusted = "Runs tasks as you, changes settings and pushes, without asking",
         "无需询问即可以你的身份运行任务、更改设置和推送";
     all_are_trusted = "Needs no consent, unless it is temporary or denied",
         "无需同意，临时机器和已拒绝的机器除外";
-    is_denied = "Denied: its tasks need your consent even in a sandbox",
-        "已拒绝：它的任务即使在沙箱中运行也需要你的同意";
-    runs_in_sandbox(names) = "Runs tasks in a sandbox without asking, in {names}",
-        "无需询问即可在沙箱中运行 {names} 的任务";
+    is_denied = "Denied: its tasks need your consent",
+        "已拒绝：它的任务需要你的同意";
     has_task_consent(task) = "Has your consent for task {task}", "你已同意任务 {task}";
     gets_answers(agent, topic) = "Gets answers from {agent} in the meeting {topic}",
         "{agent} 可在会议 {topic} 中为其作答";

@@ -247,6 +247,7 @@ pub(crate) enum TableId {
 
     // work/consent
     Trust = 0xa0,
+    TrustedPeople = 0xac,
 
     // work/tasks
     TaskSources = 0xa1,

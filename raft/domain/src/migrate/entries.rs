@@ -7,7 +7,7 @@ use minicbor::decode::Decoder;
 use minicbor::{Decode, decode};
 
 use super::completion::attempt;
-use super::retired::{Board, Cluster, Observation, Retired, System};
+use super::retired::{Board, Cluster, Consent, Observation, Retired, System};
 use super::{FIRST_VERSION, PENDING, Pending, causes, refusals, require_pending, second_names};
 use crate::apply::apply;
 use crate::cluster;
@@ -137,6 +137,7 @@ fn apply_to_pending(store: &mut dyn Store, index: u64, bytes: &[u8]) -> Result<(
             save(store, "board_saw", NO_OFFERS)?;
         }
         Retired::Board(Board::Observe { what: Observation::Prepared {} })
+        | Retired::Consent(Consent::SetConfined {})
         | Retired::System(System::Fire { .. }) => {}
         Retired::Repo(report) => {
             if let Some(command) = report.translate(store)?

@@ -29,7 +29,7 @@ const HOUSEKEEPING: &str = "started clock_step fire describe burn voters appoint
     chat_take mail_take mail_mark_read mail_unanswered mail_mark_shown mail_prompted meeting_told \
     bus_arrive bus_depart bus_acknowledge notification_seen notification_claim \
     notification_record notification_visit board_describe_worker mention_admit \
-    mention_claim mention_await_permission consent_set_confined consent_ask_head token_listen \
+    mention_claim mention_await_permission consent_ask_head token_listen \
     token_bind_process approval_close run_began run_ended upload_abandon \
     repo_set_agents repo_set_origin repo_pause repo_unpause repo_set_problem repo_set_stuck \
     repo_keep_copy repo_report_origin repo_report_project";

@@ -32,6 +32,15 @@ pub(super) enum Retired {
     Board(#[n(0)] Board),
     #[n(17)]
     Repo(#[n(0)] Box<Repo>),
+    #[n(22)]
+    Consent(#[n(0)] Consent),
+}
+
+#[derive(Debug, Decode)]
+pub(super) enum Consent {
+    /// Reported a sandbox, in which other machines' tasks needed no consent.
+    #[n(2)]
+    SetConfined {},
 }
 
 #[derive(Debug, Decode)]

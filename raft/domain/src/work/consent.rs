@@ -1,12 +1,12 @@
-//! Consent: code that another machine chose runs outside a sandbox, or with this machine's
-//! credentials, only if this machine's owner agrees.
+//! Consent: another person's work spends a machine's tokens, or lands through it, only if that
+//! machine's owner agrees.
 //!
 //! Each [`Subject`] records its *sources*, the machines that changed it. A machine proceeds if it
 //! trusts each source, or has consented since that source's last change. The state machine routes
 //! work by this rule, and a node calls [`missing`] again just before it runs or pushes anything.
 //! Work that is older than consent has no source, and its ledger says that it is exempt.
 //!
-//! `trust` has the lasting choices of machines. `ledger`, `settings` and `heads` apply the rule to
+//! `trust` has the lasting choices of people. `ledger`, `settings` and `heads` apply the rule to
 //! tasks, settings and target branches. `requests` derives the open questions from the state, so a
 //! request ends with its cause, and applies their answers.
 
@@ -21,7 +21,7 @@ mod trust;
 
 use alloc::vec::Vec;
 
-use nexus_ids::{NodeId, RepoId, TaskId};
+use nexus_ids::{NodeId, TaskId};
 
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
@@ -36,8 +36,8 @@ pub use crate::work::consent::backlog::Backlog;
 pub use crate::work::consent::heads::accepted_head;
 pub(crate) use crate::work::consent::heads::{Mover, record_move};
 pub(crate) use crate::work::consent::ledger::{
-    DECLINED, Exposure, TaskSources, index_key, machine_of, record_approval, record_author,
-    record_claim, record_creation, record_instructions, record_subtask_authors, record_work,
+    DECLINED, TaskSources, index_key, machine_of, record_approval, record_author, record_claim,
+    record_creation, record_instructions, record_subtask_authors, record_work,
 };
 pub use crate::work::consent::ledger::{Ledger, given_for_tasks};
 pub use crate::work::consent::requests::{Request, requests};
@@ -47,24 +47,17 @@ pub use crate::work::consent::shared_settings::SharedSettings;
 pub(crate) use crate::work::consent::trust::{
     Choices, Trust, inherit, inherited_by, on_grant, record_departure, restore_denial,
 };
-pub use crate::work::consent::trust::{Standing, standing, trusts};
+pub use crate::work::consent::trust::{Standing, answers_for, standing, trusts};
 
 /// Returns the sources of a subject that lack a machine's consent. If there are none, the machine
 /// may proceed. For settings, this concerns those in force.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn missing(
-    state: &dyn Read,
-    machine: NodeId,
-    subject: &Subject,
-    is_confined: bool,
-) -> Result<Vec<NodeId>, Fault> {
+pub fn missing(state: &dyn Read, machine: NodeId, subject: &Subject) -> Result<Vec<NodeId>, Fault> {
     let trust = Trust::load(state)?;
     Ok(match subject {
-        Subject::Task(id) => {
-            sources_of(state, *id)?.missing(&trust, machine, Exposure::of_worker(is_confined))
-        }
+        Subject::Task(id) => sources_of(state, *id)?.missing(&trust, machine, None),
         Subject::Push(id) => Vec::from_iter(sources_of(state, *id)?.missing_push(&trust, machine)),
         Subject::Settings(id) => {
             let repo = repos::repository(state, id)?.unwrap_or_default();
@@ -72,7 +65,6 @@ pub fn missing(
                 .map(|it| it.missing(&trust, machine))
                 .unwrap_or_default()
         }
-        Subject::Head(..) if is_confined => Vec::new(),
         Subject::Head(id, branch) => {
             let repo = repos::repository(state, id)?.unwrap_or_default();
             let backlog = heads::backlog(&repo, branch.as_deref(), machine);
@@ -98,7 +90,7 @@ pub fn is_declined(state: &dyn Read, machine: NodeId, subject: &Subject) -> Resu
             heads::backlog(&repo, branch.as_deref(), machine).is_some_and(|it| it.is_declined)
         }
     };
-    Ok(was_declined && !missing(state, machine, subject, false)?.is_empty())
+    Ok(was_declined && !missing(state, machine, subject)?.is_empty())
 }
 
 fn sources_of(state: &dyn Read, id: TaskId) -> Result<TaskSources, Fault> {
@@ -122,8 +114,7 @@ pub(crate) fn block(
     branch: Option<&str>,
     machine: NodeId,
 ) -> Option<Block> {
-    let head =
-        if repo.is_confined_on(machine) { None } else { heads::backlog(repo, branch, machine) };
+    let head = heads::backlog(repo, branch, machine);
     let by_settings = settings::backlog(repo, machine).and_then(|it| it.block(trust, machine));
     by_settings.or_else(|| head?.block(trust, machine))
 }
@@ -147,11 +138,9 @@ pub(crate) fn run(
 ) -> Result<Reply, CommandError> {
     match command {
         ConsentCommand::Trust { machine, by } => trust::add(context, *machine, by)?,
+        ConsentCommand::TrustPerson { person, by } => trust::add_person(context, person, by)?,
         ConsentCommand::Answer { subject, revision, answer, by } => {
             requests::answer(context, subject, *revision, *answer, by)?;
-        }
-        ConsentCommand::SetConfined { repo, is_confined } => {
-            set_confined(context, repo, *is_confined)?;
         }
         ConsentCommand::AskHead { repo, branch, commit, text } => {
             heads::report(context, repo, branch.as_deref(), commit, Some(text.as_str()))?;
@@ -163,19 +152,6 @@ pub(crate) fn run(
     settings::accept_trusted(context)?;
     reroute(context)?;
     Ok(Reply::Done)
-}
-
-fn set_confined(
-    context: &mut Context<'_>,
-    id: &RepoId,
-    is_confined: bool,
-) -> Result<(), CommandError> {
-    let mut repo = repos::existing(context.state, id)?;
-    repos::check_holder(&repo, context.node)?;
-    if let Some(holder) = repo.holders.iter_mut().find(|it| it.node == context.node) {
-        holder.is_confined = is_confined;
-    }
-    Ok(repos::save(context, &repo)?)
 }
 
 /// Makes the scheduler, the merge queues and the nodes look again after a change of consent.

@@ -112,11 +112,6 @@ impl Repository {
         self.holders.iter().find(|holder| holder.node == node)
     }
 
-    /// Returns whether a machine has reported that it confines this repository's commands.
-    pub(crate) fn is_confined_on(&self, node: NodeId) -> bool {
-        self.holder(node).is_some_and(|holder| holder.is_confined)
-    }
-
     /// Returns the reason why a machine can neither prepare workspaces nor run checks.
     pub(crate) fn workspace_problem(&self, node: NodeId) -> Option<&str> {
         let problem = self.holder(node)?.problem.as_ref()?;
@@ -176,7 +171,7 @@ pub struct RescuedHead {
     pub why: Problem,
 }
 
-/// A machine that keeps a replica of a repository.
+/// A machine that keeps a replica of a repository. The number 7 is retired.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Holder {
     /// The machine.
@@ -198,10 +193,6 @@ pub struct Holder {
     /// True if the machine only keeps a copy, without a clone.
     #[cbor(n(6), with = "crate::protocol::omitted", has_nil)]
     pub is_copy: bool,
-    /// True if all commands run in a sandbox or container without credentials, as the machine last
-    /// reported.
-    #[cbor(n(7), with = "crate::protocol::omitted", has_nil)]
-    pub is_confined: bool,
     /// The changes of settings that are in force without the machine's consent.
     #[n(8)]
     pub unaccepted_settings: Option<Box<Backlog<SharedSettings>>>,
@@ -212,6 +203,10 @@ pub struct Holder {
     /// none.
     #[n(10)]
     pub origin: Option<String>,
+    /// The log index at which a person added the repository there, unless a release has not
+    /// recorded that.
+    #[n(11)]
+    pub added_index: Option<u64>,
 }
 
 /// Returns a repository.

@@ -28,7 +28,7 @@ use crate::protocol::entry::Actor;
 use crate::protocol::rejection::Rejection;
 use crate::work::{repos, tasks};
 
-pub(crate) use crate::work::senders::approvers::{can_review, check_approvers};
+pub(crate) use crate::work::senders::approvers::{can_review, check_approvers, includes_machine};
 pub(crate) use crate::work::senders::erasing::tell_of_purge;
 pub use crate::work::senders::erasing::{is_denied_by_most, may_remove};
 
@@ -51,7 +51,7 @@ const FOR_TEMPORARY: &[&str] = &[
     "token_listen", "token_bind_process",
     "agents_allow", "agents_permit", "agents_allow_for", "agents_deny", "profile_trust",
     "approval_ask", "approval_answer", "approval_close", "run_began", "run_ended", "session_move",
-    "consent_trust", "consent_answer", "consent_set_confined", "consent_ask_head",
+    "consent_trust", "consent_answer", "consent_trust_person", "consent_ask_head",
     "consent_accept_head",
     // Work on tasks.
     "board_saw", "board_withdraw", "board_limit", "board_rest", "board_edit", "board_comment",

@@ -107,7 +107,7 @@ fn request_names_a_removed_machine() {
 fn inviters_consent_counts_for_a_temporary_machine() {
     let mut owners = Owners::start();
     let waits = |owners: &Owners, subject: Subject| {
-        !consent::missing(&owners.store, TEMPORARY.0, &subject, false).unwrap().is_empty()
+        !consent::missing(&owners.store, TEMPORARY.0, &subject).unwrap().is_empty()
     };
     owners.run(ANNA, add(AddRepo { max_agents: 1, ..holding() }));
     owners.run(GUEST, add(holding()));
@@ -138,7 +138,7 @@ fn replacing_removed_approvers_waits_for_offline_holders() {
     let gamma = (NodeId(owners.entries.last().unwrap().index + 1), "");
     owners.admit(gamma, "mnopqr", "gamma", 4);
     let approved_by = |(node, person): Sender| {
-        let approvers = Some(vec![Approver { person: person.into(), node }]);
+        let approvers = Some(vec![Approver { person: person.into(), node: Some(node) }]);
         configure(RepoSettings { approvers, ..RepoSettings::default() })
     };
     owners.run(ANNA, approved_by((gamma.0, "person:carl")));

@@ -19,6 +19,7 @@ mod ownership;
 mod pauses;
 mod peers;
 mod pending_comments;
+mod personal_consent;
 mod plan_consent;
 mod properties;
 mod questions;

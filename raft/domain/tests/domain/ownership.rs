@@ -36,7 +36,7 @@ fn check(owners: &Owners) -> Option<String> {
 }
 
 fn is_stopped(owners: &Owners, (node, _): Sender) -> bool {
-    !consent::missing(&owners.store, node, &Subject::Settings(repo()), false).unwrap().is_empty()
+    !consent::missing(&owners.store, node, &Subject::Settings(repo())).unwrap().is_empty()
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn declining_another_workers_settings_stops_only_that_machine() {
 fn new_approvers_and_a_denied_machines_settings_wait_for_a_worker() {
     let mut owners = start();
     owners.run(ANNA, add(AddRepo { max_agents: 1, ..holding() }));
-    let approvers = Some(vec![Approver { person: BEN.1.into(), node: BETA.0 }]);
+    let approvers = Some(vec![Approver { person: BEN.1.into(), node: Some(BETA.0) }]);
     let settings = Some(RepoSettings { approvers, ..RepoSettings::default() });
     let waiting = |owners: &Owners| {
         consent::pending_settings(&owners.store, &repo()).unwrap().unwrap().waiting_for

@@ -82,7 +82,7 @@ fn owner_who_confirms_a_colleagues_plan_is_not_asked_again() {
     let mut owners = proposed(BEN);
     run(&mut owners, ANNA, confirm());
     assert_eq!(work(&owners, SUBTASK).stage, Stage::InProgress);
-    let missing = consent::missing(&owners.store, BETA.0, &Subject::Task(SUBTASK), false);
+    let missing = consent::missing(&owners.store, BETA.0, &Subject::Task(SUBTASK));
     assert_eq!(missing.unwrap(), [ALPHA.0]);
     run(&mut owners, ANNA, step(SUBTASK, Move::Cancel));
     assert_eq!(work(&owners, PARENT).stage, Stage::InProgress);
@@ -109,6 +109,6 @@ fn colleagues_comment_on_the_parent_is_a_source_of_its_subtasks() {
     let comment = Comment { text: "Use cents".into(), ..Comment::default() };
     let comment = BoardCommand::Comment { task: PARENT, epoch: None, comment, revision: None };
     run(&mut owners, BEN, Command::Board(comment));
-    let missing = consent::missing(&owners.store, ALPHA.0, &Subject::Task(SUBTASK), false);
+    let missing = consent::missing(&owners.store, ALPHA.0, &Subject::Task(SUBTASK));
     assert_eq!(missing.unwrap(), [BETA.0]);
 }

@@ -23,7 +23,7 @@ const DONE: [&str; 136] = [
     "resume_work",
     "consent_trust",
     "consent_answer",
-    "consent_set_confined",
+    "consent_trust_person",
     "consent_ask_head",
     "consent_accept_head",
     "bus_arrive",

@@ -72,7 +72,7 @@ fn last_audited(owners: &Owners) -> String {
 }
 
 fn approved_by((node, person): Sender) -> Command {
-    let approvers = Some(vec![Approver { person: person.into(), node }]);
+    let approvers = Some(vec![Approver { person: person.into(), node: Some(node) }]);
     configure(RepoSettings { approvers, ..RepoSettings::default() })
 }
 
@@ -241,7 +241,7 @@ fn approval_by_own_agent_is_no_consent_to_push_a_colleagues_task() {
     for (author, expected) in [(ANNA, vec![]), (BEN, vec![BETA.0])] {
         let task = owners.submit(author, Some(REVIEWER));
         owners.run(REVIEWER, step(task, Move::Accept));
-        let missing = consent::missing(&owners.store, ALPHA.0, &Subject::Push(task), true);
+        let missing = consent::missing(&owners.store, ALPHA.0, &Subject::Push(task));
         assert_eq!(missing.unwrap(), expected);
     }
 }

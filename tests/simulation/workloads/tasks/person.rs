@@ -85,8 +85,7 @@ async fn report_head(machine: &Machine, head: &Stored) -> Result<(), String> {
     let node = &machine.host.node;
     let id = machine.id();
     let subject = Subject::Head(ROOT.into(), None);
-    if read(node, |view| consent::missing(view, id, &subject, false)).is_none_or(|it| it.is_empty())
-    {
+    if read(node, |view| consent::missing(view, id, &subject)).is_none_or(|it| it.is_empty()) {
         return Ok(());
     }
     if read(node, |view| consent::is_declined(view, id, &subject)) == Some(true) {

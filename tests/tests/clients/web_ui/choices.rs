@@ -173,7 +173,7 @@ async fn denial_is_announced_and_enter_grants_only_the_ticked_permission() {
     let revoke = "#access .row [value=deny]";
     wait_until_seen(&mut browser, revoke, "Revoke and deny");
     browser.click(revoke);
-    browser.wait_for("window.question?.includes('need your consent even in a sandbox')");
+    browser.wait_for("window.question?.includes('then need your consent')");
     browser.run("window.answer = true");
     browser.click(revoke);
     wait_until_seen(&mut browser, "#access .row", "Denied");

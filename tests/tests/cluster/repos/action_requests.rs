@@ -147,10 +147,7 @@ async fn one_page_and_one_listing_show_and_withdraw_all_that_a_colleague_may_do(
 
     assert_eq!(browser.post("/permissions", "do=deny&who=desk").await.0, 303);
     let listed = permissions(lap).await;
-    assert_has(
-        &listed,
-        "ben on desk:\n  is denied: its tasks need your consent even in a sandbox\n",
-    );
+    assert_has(&listed, "ben on desk:\n  is denied: its tasks need your consent\n");
     wait_for_output(desk, &["meeting", "show", &meeting], "critic cannot answer").await;
 
     let allowed = lap.try_nexus(&["access", "allow", "desk", "read", "--for", "1h"]).await;

@@ -4,7 +4,7 @@ use nexus_tests::process::text;
 use nexus_tests::repos::{Link, Machine, PROJECT, Team, TeamSetup};
 use nexus_tests::webhook::Webhook;
 
-use super::{ADD_CART, DESK, LAP, MINI, assert_no_failure, head};
+use super::{ADD_CART, DESK, LAP, MINI, assert_has, assert_no_failure, head};
 
 /// Starts the machines, and adds the repository on the lap with these arguments.
 async fn colleagues(arguments: &[&str]) -> Team {
@@ -38,6 +38,13 @@ async fn origin_tip(team: &Team) -> String {
     team.machines[LAP].git_in(&team.origin(), &["rev-parse", "main"]).await
 }
 
+/// Returns a machine's owner, for `--approver`.
+async fn approver_on(machine: &Machine) -> String {
+    let status = machine.node.http().get("/api/cluster").await.unwrap();
+    let members = status["members"].as_array().unwrap();
+    text(&members.iter().find(|it| it["name"] == machine.name()).unwrap()["owner"])
+}
+
 /// Waits for a request whose change has these words, and answers it.
 async fn answer(machine: &Machine, kind: &str, words: &str, answer: &[&str]) {
     let (id, change) = machine.node.wait_for_consent_request(kind).await;
@@ -46,6 +53,32 @@ async fn answer(machine: &Machine, kind: &str, words: &str, answer: &[&str]) {
     let inbox = machine.nexus(&["inbox"]).await;
     assert!(inbox.contains(&id), "{inbox}");
     machine.nexus(&[&["access"], answer, &[id.as_str()]].concat()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn colleagues_get_from_an_invite_to_a_merged_task_with_two_decisions() {
+    let team = colleagues(&[]).await;
+    let author = &team.machines[DESK];
+    let owner = &team.machines[LAP];
+    author.add_repository(&["--max-agents", "0"]).await;
+    let before = head(&team).await;
+
+    let task = add_task(&team, DESK, "Add a cart").await;
+    owner.node.wait_for_consent_request("task").await;
+    assert!(team.agent.turns(&task).is_empty());
+    let asked = owner.node.consent_requests().await.remove(0);
+    assert_eq!(asked["people"][0], approver_on(author).await);
+    answer(owner, "task", "it works", &["consent"]).await;
+
+    team.wait_for_stage(&task, "review").await;
+    assert_has(&author.try_nexus(&["task", "approve", &task]).await.stderr, "another person");
+    owner.nexus(&["task", "approve", &task]).await;
+
+    assert_no_failure(&team.wait_for_stage(&task, "done").await);
+    assert_ne!(head(&team).await, before);
+    for machine in [author, owner] {
+        assert!(machine.node.consent_requests().await.is_empty());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -101,6 +134,10 @@ async fn colleagues_task_and_push_ask_until_trusted_and_again_after_deny() {
     let before = origin_tip(&team).await;
     let task = add_task(&team, DESK, "First").await;
     answer(lap, "task", "it works", &["consent"]).await;
+    team.wait_for_stage(&task, "review").await;
+    assert_has(&desk.try_nexus(&["task", "approve", &task]).await.stderr, "repository's approvers");
+    // As its approver, the desk may approve without a clone, from which it would push by itself.
+    lap.add_repository(&["--approver", "anna@desk", "--approver", &approver_on(lap).await]).await;
     team.approve(&task).await;
     lap.node.wait_for_consent_request("push").await;
     assert_eq!(origin_tip(&team).await, before);

@@ -43,7 +43,7 @@ async fn head_from_own_origin_needs_no_answer_and_deny_stops_a_running_agent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn colleagues_head_leaves_the_sandbox_or_reaches_origin_only_with_consent() {
+async fn colleagues_head_runs_or_reaches_origin_only_with_consent() {
     let team = team_with_worker(&["--sandbox", "--host-checks"]).await;
     let desk = &team.machines[DESK];
     let lap = &team.machines[LAP];
@@ -72,4 +72,15 @@ async fn colleagues_head_leaves_the_sandbox_or_reaches_origin_only_with_consent(
     .await;
     assert_eq!(lap.git_in(&team.origin(), &["rev-parse", "main"]).await, published);
     assert_has(&lap.git(&["ls-remote", "nexus", "refs/heads/rescued/*"]).await, &unchecked);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn colleagues_task_asks_in_a_sandbox_too() {
+    let team = team_with_worker(&["--sandbox"]).await;
+    let lap = &team.machines[LAP];
+    let task = team.add_plain_task("Cart", &[]).await;
+    let (request, _) = lap.node.wait_for_consent_request("task").await;
+    assert_eq!(team.task(&task).await.stage(), "ready");
+    lap.nexus(&["access", "decline", &request]).await;
+    team.wait_for_stage(&task, "escalated").await;
 }

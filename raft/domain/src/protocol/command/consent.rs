@@ -29,7 +29,7 @@ pub enum Answer {
     /// Consents to this revision of the subject.
     #[n(0)]
     Once,
-    /// Consents, and trusts the request's sources from now on.
+    /// Consents, and trusts the people behind the request's sources from now on.
     #[n(1)]
     Always,
     /// Declines this revision.
@@ -37,7 +37,7 @@ pub enum Answer {
     Decline,
 }
 
-/// Commands about consent. A node proposes them for its own machine.
+/// Commands about consent. A node proposes them for its own machine. The number 2 is retired.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ConsentCommand {
     /// Trusts a machine until it is denied or removed.
@@ -50,7 +50,7 @@ pub enum ConsentCommand {
         #[n(1)]
         by: String,
     },
-    /// Answers a request, also for the machines on which this one has `steer`.
+    /// Answers a request, for all machines of this one's owner.
     #[n(1)]
     Answer {
         /// The request's subject.
@@ -65,16 +65,6 @@ pub enum ConsentCommand {
         /// The person's name, for the audit log.
         #[n(3)]
         by: String,
-    },
-    /// Reports whether a repository's commands are confined on this machine.
-    #[n(2)]
-    SetConfined {
-        /// The repository's id.
-        #[n(0)]
-        repo: RepoId,
-        /// True if they all run in a sandbox or container, and can read no credentials.
-        #[n(1)]
-        is_confined: bool,
     },
     /// Asks this machine's owner to consent to a head.
     #[n(3)]
@@ -105,6 +95,16 @@ pub enum ConsentCommand {
         #[n(2)]
         commit: CommitId,
     },
+    /// Trusts the present and future machines of a person, until one of them is denied.
+    #[n(5)]
+    TrustPerson {
+        /// The id of the trusted person.
+        #[n(0)]
+        person: String,
+        /// The trusting person's name, for the audit log.
+        #[n(1)]
+        by: String,
+    },
 }
 
 impl ConsentCommand {
@@ -113,7 +113,7 @@ impl ConsentCommand {
         match self {
             Self::Trust { .. } => "consent_trust",
             Self::Answer { .. } => "consent_answer",
-            Self::SetConfined { .. } => "consent_set_confined",
+            Self::TrustPerson { .. } => "consent_trust_person",
             Self::AskHead { .. } => "consent_ask_head",
             Self::AcceptHead { .. } => "consent_accept_head",
         }

@@ -26,6 +26,12 @@ impl Sequence {
             let command = ConsentCommand::Answer { subject, revision, answer, by };
             return self.as_node(node, Command::Consent(command));
         }
+        if let Some(person) = self.random.one(&members)?.owner.clone()
+            && self.random.chance(30)
+        {
+            return self
+                .as_node(node, Command::Consent(ConsentCommand::TrustPerson { person, by }));
+        }
         if self.random.chance(40) {
             let other = self.random.one(&members)?.id;
             let machine = self.random.chance(30).then_some(other);
@@ -34,17 +40,17 @@ impl Sequence {
         self.holder_report()
     }
 
-    /// Makes a holder's report on its sandbox or on a head.
+    /// Makes a holder's report on a head.
     fn holder_report(&mut self) -> Option<(NodeId, Proposal)> {
         let found = repos::all(&self.state).ok()?.into_iter().find(|it| it.target.is_some())?;
         let node = self.random.one(&found.holders)?.node;
         let repo = found.id;
         let branch = None;
         let commit = found.target?.head.commit;
-        let command = match self.random.below(3) {
-            0 => ConsentCommand::SetConfined { repo, is_confined: self.random.chance(70) },
-            1 => ConsentCommand::AskHead { repo, branch, commit, text: "+setup".into() },
-            _ => ConsentCommand::AcceptHead { repo, branch, commit },
+        let command = if self.random.chance(50) {
+            ConsentCommand::AskHead { repo, branch, commit, text: "+setup".into() }
+        } else {
+            ConsentCommand::AcceptHead { repo, branch, commit }
         };
         self.as_node(node, Command::Consent(command))
     }

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use nexus_ids::{CommitId, NodeId, RepoId, TaskId};
 
 use super::backlog::follow_inviters;
-use super::{Backlog, Exposure, Trust, reroute, sources_of};
+use super::{Backlog, Trust, reroute, sources_of};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::limits::consent::CHANGE_CHARS_MAX;
@@ -132,7 +132,7 @@ fn untrusted(
                 match sources.missing_approval(trust, holder) {
                     Some(approver) => found.push(approver),
                     // An agent's approval does not cover the task's sources.
-                    None => found.extend(sources.missing(trust, holder, Exposure::Host)),
+                    None => found.extend(sources.missing(trust, holder, None)),
                 }
             }
         }

@@ -23,23 +23,6 @@ use crate::work::tasks::{self, Stage, Workflow};
 /// The group in the index of sources for the waiting tasks that a machine has declined.
 pub(crate) const DECLINED: &str = "declined";
 
-/// The place in which a machine would run a task.
-#[derive(Clone, Copy)]
-pub(crate) enum Exposure<'a> {
-    /// A sandbox or container without credentials.
-    Confined,
-    /// The host, or a place with credentials.
-    Host,
-    /// The open agent with this id.
-    Agent(&'a str),
-}
-
-impl Exposure<'_> {
-    pub(crate) fn of_worker(is_confined: bool) -> Self {
-        if is_confined { Self::Confined } else { Self::Host }
-    }
-}
-
 /// A machine's part in a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 struct Source {
@@ -158,14 +141,13 @@ impl Ledger {
     }
 
     fn has_consent(&self, trust: &Trust, machine: NodeId, source: NodeId, index: u64) -> bool {
-        let is_given_on = |node: NodeId| {
-            self.runs.get(&node).is_some_and(|it| it.covers(trust, node, source, index))
-        };
         let objects = trust.has_denied(machine, source)
             || self.declines.get(&machine).is_some_and(|at| *at > self.revision.0);
-        // The inviter's consent counts for a temporary machine, which is usually unattended.
-        let inviter = trust.inviter_of_temporary(machine).filter(|it| trust.is_member(*it));
-        is_given_on(machine) || (!objects && inviter.is_some_and(is_given_on))
+        // An answer also counts for the owner's machines that have joined since.
+        self.runs.iter().any(|(&node, given)| {
+            (node == machine || (!objects && trust.answers_for(node, machine)))
+                && given.covers(trust, node, source, index)
+        })
     }
 
     fn may_push(&self, trust: &Trust, machine: NodeId, source: NodeId, index: u64) -> bool {
@@ -233,26 +215,20 @@ impl TaskSources {
         self.ledgers().map(|ledger| ledger.revision).chain(edits).max().unwrap_or_default()
     }
 
-    /// Returns the sources that keep a machine from running the task.
+    /// Returns the sources that keep a machine from running the task: as a worker, or else through
+    /// the open agent with this id.
     pub(crate) fn missing(
         &self,
         trust: &Trust,
         machine: NodeId,
-        exposure: Exposure<'_>,
+        agent: Option<&str>,
     ) -> Vec<NodeId> {
         let mut found = BTreeSet::new();
         for ledger in self.ledgers() {
-            for (&node, &Source { index, has_instructed }) in &ledger.sources {
-                let is_exempt = match exposure {
-                    Exposure::Confined if trust.has_denied(machine, node) => false,
-                    // The tasks that a removed machine only worked on still fail over.
-                    Exposure::Confined => !(has_instructed && trust.is_removed(machine, node)),
-                    Exposure::Host => false,
-                    Exposure::Agent(id) => {
-                        self.own.claim.as_ref().is_some_and(|(by, at)| by == id && *at >= index)
-                    }
-                };
-                let is_covered = is_exempt
+            for (&node, &Source { index, .. }) in &ledger.sources {
+                let claim = self.own.claim.as_ref();
+                let is_covered = claim
+                    .is_some_and(|(by, at)| Some(by.as_str()) == agent && *at >= index)
                     || trust.trusts(machine, node)
                     || ledger.is_reviewed(trust, machine, index)
                     || ledger.has_consent(trust, machine, node, index)
@@ -267,14 +243,10 @@ impl TaskSources {
         });
         // A task's request does not show the reviewer's profile, so the answer does not cover it.
         editors.extend(untrusted_editors(trust, &self.reviewer, machine));
-        found.extend(editors.into_iter().map(|(node, _)| node).filter(|&node| match exposure {
-            Exposure::Confined => {
-                trust.has_denied(machine, node) || trust.is_removed(machine, node)
-            }
-            Exposure::Host => true,
-            // Only workers apply profiles.
-            Exposure::Agent(_) => false,
-        }));
+        // Only workers apply profiles.
+        if agent.is_none() {
+            found.extend(editors.into_iter().map(|(node, _)| node));
+        }
         found.into_iter().collect()
     }
 

@@ -37,6 +37,8 @@ pub struct Request {
     pub from: Vec<NodeId>,
     /// Their names.
     pub from_names: Vec<String>,
+    /// The names of the people to whom they belong. A machine without one stands for itself.
+    pub people: Vec<String>,
     /// The time of the revision, in milliseconds since 1970.
     pub at: u64,
     /// The task's title, or the repository's name.
@@ -53,6 +55,7 @@ impl Request {
             machines: Vec::new(),
             from: Vec::new(),
             from_names: Vec::new(),
+            people: Vec::new(),
             at,
             title: title.into(),
             change: String::new(),
@@ -60,19 +63,24 @@ impl Request {
     }
 
     /// Adds a machine that is asked about these sources.
-    fn ask(&mut self, state: &dyn Read, machine: NodeId, from: &[NodeId]) -> Result<(), Fault> {
+    fn ask(&mut self, asked: &Asked<'_>, machine: NodeId, from: &[NodeId]) -> Result<(), Fault> {
         self.machines.push(machine);
         for source in from {
             if !self.from.contains(source) {
                 self.from.push(*source);
-                self.from_names.push(cluster::display_name(state, *source)?);
+                let name = cluster::display_name(asked.state, *source)?;
+                let person = String::from(asked.trust.person_name(*source).unwrap_or(&name));
+                if !self.people.contains(&person) {
+                    self.people.push(person);
+                }
+                self.from_names.push(name);
             }
         }
         Ok(())
     }
 }
 
-/// Returns the open requests to a machine and to those on which it has `steer`, oldest first.
+/// Returns the open requests to the machines of this one's owner, oldest first.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -164,7 +172,7 @@ impl Asked<'_> {
         let mut request =
             Request::new(subject, task.title.as_deref().unwrap_or_default(), revision);
         for candidate in &awaited {
-            request.ask(self.state, candidate.node, &candidate.missing)?;
+            request.ask(self, candidate.node, &candidate.missing)?;
         }
         request.change = describe_task(self.state, &task, work, is_push)?;
         Ok(Some(request))
@@ -180,7 +188,7 @@ impl Asked<'_> {
             let mut request = new(subject, (proposed.revision, proposed.at));
             let waiting = settings::waiting_for(state, self.trust, repo)?;
             for machine in waiting.into_iter().filter(|it| self.machines.contains(it)) {
-                request.ask(state, machine, &[proposed.from])?;
+                request.ask(self, machine, &[proposed.from])?;
             }
             request.change = current.describe_change(state, &proposed.wanted)?;
             found.push(request);
@@ -227,7 +235,7 @@ impl Asked<'_> {
             let name = cluster::display_name(self.state, machine)?;
             request.change.push_str(&format!("\n\nOn {name}:\n{change}"));
         }
-        request.ask(self.state, machine, &open.missing(self.trust, machine))
+        request.ask(self, machine, &open.missing(self.trust, machine))
     }
 }
 
@@ -281,7 +289,7 @@ fn describe_task(
     Ok(lines.join("\n"))
 }
 
-/// Applies a person's answer for this machine, and for those on which it has `steer`.
+/// Applies a person's answer for all of their machines.
 pub(super) fn answer(
     context: &mut Context<'_>,
     subject: &Subject,
@@ -310,7 +318,7 @@ pub(super) fn answer(
     if answer == Answer::Always {
         // For a removed machine, one answer covers all the work that it has left behind.
         from.retain(|source| *source != UNKNOWN);
-        trust::extend(context.state, &machines, &from)?;
+        trust::always(context, &from)?;
     }
     let is_declined = answer == Answer::Decline;
     let what = match subject {

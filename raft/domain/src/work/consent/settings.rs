@@ -24,9 +24,9 @@ use crate::protocol::command::presence::NodeState;
 use crate::protocol::command::repos::{AddRepo, ContainerChoice, RepoSettings};
 use crate::protocol::limits::consent::{INFORMED_MAX, SETTLED_MAX};
 use crate::protocol::reply::Reply;
-use crate::work::audit;
 use crate::work::repos::{self, Repository};
 use crate::work::timers::Timer;
+use crate::work::{audit, senders};
 
 /// A change of the shared settings that is not in force yet. A newer one replaces it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -139,7 +139,7 @@ pub(super) fn waiting_for(
     let listed = repo.target.as_ref().map(|it| it.settings.listed_approvers()).unwrap_or_default();
     let needs_all = !listed.is_empty()
         && listed != proposed.wanted.settings.listed_approvers()
-        && listed.iter().all(|it| it.node != proposed.from);
+        && !senders::includes_machine(state, listed, proposed.from)?;
     for node in owners(trust, repo) {
         if !proposed.is_accepted_by(trust, node)
             && (needs_all || node_state(state, node)? == NodeState::Up)

@@ -85,7 +85,10 @@ impl SharedSettings {
         let mut names = Vec::new();
         for it in approvers.into_iter().flatten().take(APPROVERS_MAX) {
             let person = it.person.caller_kind().person().unwrap_or(&it.person);
-            names.push(format!("{person}@{}", cluster::display_name(state, it.node)?));
+            names.push(match it.node {
+                Some(node) => format!("{person}@{}", cluster::display_name(state, node)?),
+                None => person.into(),
+            });
         }
         let land = match land {
             LandMode::Merge => "merge",

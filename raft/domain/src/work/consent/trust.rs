@@ -1,10 +1,14 @@
-//! Trust between machines: a lasting consent to everything that another machine chooses.
+//! Trust: a lasting consent to everything that another person, or one machine, chooses.
+//!
+//! A machine belongs to its owner, and a temporary one to its inviter's. The machines of one person
+//! trust each other, and share their choices. A denial names a machine, which may have been stolen.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
-use nexus_ids::NodeId;
+use nexus_ids::{CallerId as _, NodeId};
 
 use super::{reroute, settings};
 use crate::cluster::tables::MEMBERS;
@@ -14,7 +18,8 @@ use crate::kernel::store::{Fault, Read, Store};
 use crate::protocol::command::AgentCommand;
 use crate::protocol::command::agents::Grantee;
 use crate::protocol::limits::consent::DEPARTURES_MAX;
-use crate::work::consent::tables::TRUST;
+use crate::protocol::rejection::Rejection;
+use crate::work::consent::tables::{TRUST, TRUSTED_PEOPLE};
 use crate::work::{agents, audit, notifications};
 
 /// The stored choices of one machine's owner.
@@ -26,7 +31,7 @@ pub(crate) struct Choices {
     /// The machines that are always trusted. These can include former members.
     #[n(1)]
     pub(crate) trusted: BTreeSet<NodeId>,
-    /// The machines whose tasks need consent even in a sandbox.
+    /// The machines that are not trusted, whoever owns them.
     #[n(2)]
     pub(crate) denied: BTreeSet<NodeId>,
     /// The log index of each machine's last denial, which ended all earlier consents.
@@ -61,6 +66,7 @@ pub(crate) struct Departure {
 pub(crate) struct Trust {
     members: BTreeMap<NodeId, Member>,
     choices: BTreeMap<NodeId, Choices>,
+    people: BTreeMap<String, BTreeSet<String>>,
     /// The grantees that have `steer` on each machine.
     steering: BTreeMap<NodeId, Vec<Grantee>>,
 }
@@ -68,7 +74,8 @@ pub(crate) struct Trust {
 impl Trust {
     pub(crate) fn load(state: &dyn Read) -> Result<Self, Fault> {
         let choices = TRUST.get(state, ())?.unwrap_or_default();
-        let mut trust = Self { choices, ..Self::default() };
+        let people = TRUSTED_PEOPLE.get(state, ())?.unwrap_or_default();
+        let mut trust = Self { choices, people, ..Self::default() };
         for member in cluster::members(state)? {
             trust.steering.insert(member.id, agents::steering_grantees(state, member.id)?);
             trust.members.insert(member.id, member);
@@ -76,24 +83,75 @@ impl Trust {
         Ok(trust)
     }
 
-    pub(super) fn trusts(&self, machine: NodeId, other: NodeId) -> bool {
-        if self.trusts_directly(machine, other) {
+    pub(crate) fn trusts(&self, machine: NodeId, other: NodeId) -> bool {
+        if machine == other {
             return true;
         }
-        let Some(member) = self.members.get(&machine) else { return false };
-        if member.temporary.is_none() || self.has_denied(machine, other) {
+        if self.has_denied(machine, other) {
             return false;
         }
-        if let Some(inviter) = member.invited_by
-            && self.inviter_of_temporary(other) == Some(inviter)
-            && !self.has_denied(inviter, other)
-        {
-            return true;
-        }
-        match member.invited_by.filter(|inviter| self.is_member(*inviter)) {
-            Some(inviter) => self.trusts_directly(inviter, other),
-            None => self.is_permanent(other),
-        }
+        self.has_chosen(machine, other)
+            || self
+                .principal(machine)
+                .is_some_and(|own| self.has_chosen(own, other) || self.trusts_owner(own, other))
+    }
+
+    /// Returns whether a machine trusts another one by name, by `--all`, or by granting `steer`.
+    fn has_chosen(&self, machine: NodeId, other: NodeId) -> bool {
+        let is_named = self.choices.get(&machine).is_some_and(|it| {
+            it.trusted.contains(&other) || (it.trusts_all && self.is_permanent(other))
+        });
+        let mut grantees = self.steering.get(&machine).into_iter().flatten();
+        let has_steer = self.is_member(other) && grantees.any(|who| who.includes(other, None));
+        let was_trusted = self.departure(other).is_some_and(|it| it.trusted_by.contains(&machine));
+        (is_named || has_steer || was_trusted) && !self.has_denied(machine, other)
+    }
+
+    /// Returns whether `other` belongs to the owner of the permanent machine `own`, or to a person
+    /// whom that owner trusts.
+    fn trusts_owner(&self, own: NodeId, other: NodeId) -> bool {
+        let Some(theirs) = self.principal(other) else { return false };
+        let trusted = self.person(own).and_then(|person| self.people.get(person));
+        let is_trusted = trusted.zip(self.person(theirs)).is_some_and(|(all, it)| all.contains(it));
+        (is_trusted || self.is_same_person(own, theirs))
+            && !self.is_denied_by_owner(own, other)
+            && !self.is_denied_by_owner(own, theirs)
+    }
+
+    /// Returns the permanent member that is responsible for a machine: itself, or its inviter.
+    pub(crate) fn principal(&self, node: NodeId) -> Option<NodeId> {
+        Some(self.inviter_of_temporary(node).unwrap_or(node)).filter(|it| self.is_permanent(*it))
+    }
+
+    /// Returns the id of the person to whom a machine belongs.
+    pub(crate) fn person(&self, node: NodeId) -> Option<&str> {
+        self.members.get(&self.principal(node)?)?.owner.as_deref()
+    }
+
+    /// Returns the name of the person to whom a machine belongs.
+    pub(crate) fn person_name(&self, node: NodeId) -> Option<&str> {
+        self.person(node)?.caller_kind().person()
+    }
+
+    pub(crate) fn is_same_person(&self, one: NodeId, other: NodeId) -> bool {
+        let is_same = self.principal(one).is_some_and(|it| self.principal(other) == Some(it));
+        is_same || self.person(one).is_some_and(|it| self.person(other) == Some(it))
+    }
+
+    fn machines_of(&self, person: &str) -> Vec<NodeId> {
+        self.members.keys().copied().filter(|it| self.person(*it) == Some(person)).collect()
+    }
+
+    /// Returns whether the owner of `own` has denied a machine, so that the owner's later machines
+    /// do not trust it either. The choices of a machine that `own` has denied do not count.
+    fn is_denied_by_owner(&self, own: NodeId, other: NodeId) -> bool {
+        self.has_denied(own, other)
+            || self.choices.iter().any(|(&denier, choices)| {
+                choices.denied.contains(&other)
+                    && self.is_permanent(denier)
+                    && self.is_same_person(denier, own)
+                    && !self.has_denied(own, denier)
+            })
     }
 
     fn departure(&self, node: NodeId) -> Option<&Departure> {
@@ -113,21 +171,23 @@ impl Trust {
         }
     }
 
-    fn trusts_directly(&self, machine: NodeId, other: NodeId) -> bool {
-        if self.departure(other).is_some_and(|it| it.trusted_by.contains(&machine)) {
-            return true;
-        }
-        let is_chosen = self.choices.get(&machine).is_some_and(|it| {
-            it.trusted.contains(&other) || (it.trusts_all && self.is_permanent(other))
-        });
-        self.answers_for(other, machine) || (is_chosen && !self.has_denied(machine, other))
+    /// Returns whether an answer on `other` counts for `machine`. A temporary machine answers only
+    /// for itself.
+    pub(super) fn answers_for(&self, other: NodeId, machine: NodeId) -> bool {
+        other == machine
+            || (self.is_permanent(other)
+                && self.is_same_person(other, machine)
+                && !self.has_denied(machine, other)
+                && self.principal(machine).is_some_and(|own| !self.is_denied_by_owner(own, other)))
     }
 
-    /// Returns whether `other` is `machine`, or has `steer` on it.
-    fn answers_for(&self, other: NodeId, machine: NodeId) -> bool {
-        let mut grantees = self.steering.get(&machine).into_iter().flatten();
-        let has_steer = self.is_member(other) && grantees.any(|who| who.includes(other, None));
-        other == machine || (has_steer && !self.has_denied(machine, other))
+    /// Returns a machine's owner, if the machine may choose for all of that person's machines.
+    fn speaks_for(&self, machine: NodeId) -> Option<&str> {
+        let person = self.person(machine)?;
+        let mut own = self.machines_of(person);
+        own.retain(|it| self.is_permanent(*it));
+        let is_denied = own.iter().any(|it| self.has_denied(*it, machine));
+        (self.is_permanent(machine) && !is_denied).then_some(person)
     }
 
     /// Returns the machines for which an answer on `machine` counts, including itself.
@@ -155,7 +215,7 @@ impl Trust {
         self.members.contains_key(&node)
     }
 
-    pub(super) fn is_permanent(&self, node: NodeId) -> bool {
+    pub(crate) fn is_permanent(&self, node: NodeId) -> bool {
         self.members.get(&node).is_some_and(|member| member.temporary.is_none())
     }
 }
@@ -169,6 +229,8 @@ pub struct Standing {
     pub trusted: Vec<NodeId>,
     /// The members that it has denied.
     pub denied: Vec<NodeId>,
+    /// The ids of the people to whom its owner always consents.
+    pub people: Vec<String>,
 }
 
 /// Returns whether `machine` trusts `other`.
@@ -179,6 +241,14 @@ pub fn trusts(state: &dyn Read, machine: NodeId, other: NodeId) -> Result<bool, 
     Ok(machine == other || Trust::load(state)?.trusts(machine, other))
 }
 
+/// Returns whether `other` shows and answers the requests of `machine`.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn answers_for(state: &dyn Read, other: NodeId, machine: NodeId) -> Result<bool, Fault> {
+    Ok(Trust::load(state)?.answers_for(other, machine))
+}
+
 /// Returns the machines that a machine trusts or has denied.
 ///
 /// # Errors
@@ -186,7 +256,9 @@ pub fn trusts(state: &dyn Read, machine: NodeId, other: NodeId) -> Result<bool, 
 pub fn standing(state: &dyn Read, machine: NodeId) -> Result<Standing, Fault> {
     let trust = Trust::load(state)?;
     let others = || trust.members.keys().copied().filter(move |other| *other != machine);
+    let people = trust.person(machine).and_then(|person| trust.people.get(person));
     Ok(Standing {
+        people: people.into_iter().flatten().cloned().collect(),
         trusts_all: trust.choices.get(&machine).is_some_and(|it| it.trusts_all),
         trusted: others().filter(|other| trust.trusts(machine, *other)).collect(),
         denied: others().filter(|other| trust.has_denied(machine, *other)).collect(),
@@ -211,16 +283,34 @@ fn change(context: &mut Context<'_>, edit: impl FnOnce(&mut Choices)) -> Result<
     change_all(context.state, |all| edit(all.entry(machine).or_default()))
 }
 
-/// Makes each of `machines` trust each of `others`.
-pub(super) fn extend(
+/// Edits the people whom each person trusts, and drops the names that own no member any more.
+fn change_people(
+    state: &mut dyn Store,
+    edit: impl FnOnce(&mut BTreeMap<String, BTreeSet<String>>),
+) -> Result<(), Fault> {
+    let members = cluster::members(state)?.into_iter().filter(|it| it.temporary.is_none());
+    let owners: BTreeSet<String> = members.filter_map(|it| it.owner).collect();
+    let before = TRUSTED_PEOPLE.get(state, ())?.unwrap_or_default();
+    let mut after = before.clone();
+    edit(&mut after);
+    after.retain(|person, trusted| {
+        trusted.retain(|it| it != person && owners.contains(it));
+        owners.contains(person) && !trusted.is_empty()
+    });
+    if after == before { Ok(()) } else { TRUSTED_PEOPLE.put(state, (), &after) }
+}
+
+/// Makes each of `machines` end its denial of `others`, and trust those that are `named`.
+fn extend(
     state: &mut dyn Store,
     machines: &[NodeId],
     others: &[NodeId],
+    named: &[NodeId],
 ) -> Result<(), Fault> {
     change_all(state, |all| {
         for machine in machines {
             let choices = all.entry(*machine).or_default();
-            choices.trusted.extend(others.iter().filter(|other| *other != machine));
+            choices.trusted.extend(named.iter().filter(|other| *other != machine));
             choices.denied.retain(|other| !others.contains(other));
             choices.suspended_denials.retain(|other| !others.contains(other));
         }
@@ -232,7 +322,39 @@ pub(super) fn extend(
     })
 }
 
-/// Makes the proposing machine trust another, or all permanent ones.
+/// Makes the proposing machine's owner trust the people behind some machines. A machine without an
+/// owner, such as a removed one, is trusted by itself.
+pub(super) fn always(context: &mut Context<'_>, others: &[NodeId]) -> Result<(), Fault> {
+    let trust = Trust::load(context.state)?;
+    let mut named = others.to_vec();
+    if let Some(own) = trust.speaks_for(context.node) {
+        let people = others.iter().filter_map(|it| trust.person(*it)).map(String::from);
+        change_people(context.state, |all| all.entry(own.into()).or_default().extend(people))?;
+        // The denial of an inviter would still exclude its temporary machine.
+        let is_excluded = |it: NodeId| !others.contains(&it) && trust.has_denied(context.node, it);
+        named.retain(|it| {
+            trust.person(*it).is_none() || trust.principal(*it).is_some_and(is_excluded)
+        });
+    }
+    extend(context.state, &trust.represented_by(context.node), others, &named)
+}
+
+/// Makes the proposing machine's owner trust a person.
+pub(super) fn add_person(
+    context: &mut Context<'_>,
+    person: &str,
+    by: &str,
+) -> Result<(), CommandError> {
+    let machines = Trust::load(context.state)?.machines_of(person);
+    if machines.is_empty() {
+        return Err(Rejection::invalid("person", "must own a permanent machine").into());
+    }
+    always(context, &machines)?;
+    let name = person.caller_kind().person().unwrap_or(person);
+    Ok(audit::record_by(context, by, "consent.always", name, "")?)
+}
+
+/// Makes the present machines of the proposing one's owner trust a machine, or all permanent ones.
 pub(super) fn add(
     context: &mut Context<'_>,
     other: Option<NodeId>,
@@ -240,13 +362,23 @@ pub(super) fn add(
 ) -> Result<(), CommandError> {
     let name = if let Some(other) = other {
         let member = cluster::existing(context.state, other)?;
-        extend(context.state, &[context.node], &[other])?;
+        let own = Trust::load(context.state)?.represented_by(context.node);
+        extend(context.state, &own, &[other], &[other])?;
         member.name
     } else {
-        change(context, |choices| choices.trusts_all = true)?;
+        set_trusts_all(context, true)?;
         "all permanent machines".into()
     };
     Ok(audit::record_by(context, by, "consent.always", &name, "")?)
+}
+
+fn set_trusts_all(context: &mut Context<'_>, trusts_all: bool) -> Result<(), Fault> {
+    let own = Trust::load(context.state)?.represented_by(context.node);
+    change_all(context.state, |all| {
+        for machine in own {
+            all.entry(machine).or_default().trusts_all = trusts_all;
+        }
+    })
 }
 
 /// Applies the effect that a successful grant or denial has on consent.
@@ -261,15 +393,30 @@ pub(crate) fn on_grant(context: &mut Context<'_>, command: &AgentCommand) -> Res
     match (who, matches!(command, AgentCommand::Deny { .. })) {
         (Grantee::Member(other), true) => deny(context, *other)?,
         (Grantee::Member(other), false) => lift_denial(context, *other, command)?,
-        (Grantee::Everybody, true) => change(context, |choices| choices.trusts_all = false)?,
+        (Grantee::Everybody, true) => set_trusts_all(context, false)?,
         (Grantee::Everybody, false) => {}
-        (Grantee::Person(_) | Grantee::PersonAt(..), _) => return Ok(()),
+        (Grantee::Person(person), true) => return end_trust_in(context, person),
+        (Grantee::Person(_), false) | (Grantee::PersonAt(..), _) => return Ok(()),
     }
     if matches!(command, AgentCommand::Deny { .. }) {
         let machine = context.node;
         notifications::forget_denied(context, machine, who.member())?;
     }
     settings::accept_trusted(context)?;
+    reroute(context)
+}
+
+/// Ends the "always" of the proposing machine's owner for a person.
+fn end_trust_in(context: &mut Context<'_>, person: &str) -> Result<(), Fault> {
+    let trust = Trust::load(context.state)?;
+    let Some(own) = trust.person(context.node) else { return Ok(()) };
+    let has_trust = trust.people.get(own).is_some_and(|it| it.contains(person));
+    if !has_trust || !trust.is_permanent(context.node) {
+        return Ok(());
+    }
+    change_people(context.state, |all| {
+        all.entry(own.into()).or_default().remove(person);
+    })?;
     reroute(context)
 }
 
@@ -319,7 +466,8 @@ pub(crate) fn restore_denial(
     settings::withdraw(denier, other, Some([machine].as_slice()))
 }
 
-/// Withdraws consent on all machines that an "always" answer on the proposing machine reaches.
+/// Withdraws consent on all machines of the proposing one's owner. That includes the "always" for
+/// the other's person, which would otherwise return with any grant.
 fn deny(context: &mut Context<'_>, other: NodeId) -> Result<(), Fault> {
     let machine = context.node;
     let index = context.index;
@@ -329,21 +477,19 @@ fn deny(context: &mut Context<'_>, other: NodeId) -> Result<(), Fault> {
     let trust = Trust::load(context.state)?;
     let mut reached = trust.represented_by(machine);
     reached.retain(|it| *it != other);
-    // A `steer` grant on another machine stays in force until it is revoked on that machine.
-    let mut deniers = reached.clone();
-    deniers.retain(|it| *it == machine || !trust.answers_for(other, *it));
     change_all(context.state, |all| {
-        for node in reached {
-            let choices = all.entry(node).or_default();
+        for node in &reached {
+            let choices = all.entry(*node).or_default();
             choices.trusted.remove(&other);
             choices.withdrawn.insert(other, index);
-            if deniers.contains(&node) {
-                choices.denied.insert(other);
-                choices.suspended_denials.remove(&other);
-            }
+            choices.denied.insert(other);
+            choices.suspended_denials.remove(&other);
         }
     })?;
-    settings::withdraw(context, other, Some(deniers.as_slice()))?;
+    if let Some(person) = trust.person(other) {
+        end_trust_in(context, person)?;
+    }
+    settings::withdraw(context, other, Some(reached.as_slice()))?;
     let name = cluster::display_name(context.state, other)?;
     audit::record(context, "consent.withdraw", &name, "")
 }
@@ -359,7 +505,7 @@ pub(crate) fn record_departure(context: &mut Context<'_>, node: NodeId) -> Resul
     let departure = Some(Departure {
         index: context.index,
         invited_by: trust.inviter_of_temporary(node),
-        trusted_by: others().filter(|it| trust.trusts_directly(*it, node)).collect(),
+        trusted_by: others().filter(|it| trust.has_chosen(*it, node)).collect(),
         denied_by: others().filter(has_denied).collect(),
     });
     change_all(context.state, |all| {
@@ -373,6 +519,7 @@ pub(crate) fn record_departure(context: &mut Context<'_>, node: NodeId) -> Resul
 }
 
 pub(super) fn forget(state: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
+    change_people(state, |_| {})?;
     change_all(state, |all| {
         all.retain(|machine, choices| *machine != node || choices.departure.is_some());
         for choices in all.values_mut() {
@@ -399,5 +546,5 @@ pub(crate) fn inherited_by(state: &dyn Read, name: &str) -> Result<Vec<NodeId>, 
 
 /// Makes the only member of a restored cluster trust these former members.
 pub(crate) fn inherit(context: &mut Context<'_>, former: &[NodeId]) -> Result<(), Fault> {
-    extend(context.state, &[context.node], former)
+    extend(context.state, &[context.node], former, former)
 }

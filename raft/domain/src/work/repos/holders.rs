@@ -48,6 +48,9 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
     repo.name.clone_from(&name);
     update_holder(&mut repo, context.node, |holder| {
         holder.folder.clone_from(&add.folder);
+        if !holder.is_added {
+            holder.added_index = Some(context.index);
+        }
         // The machine reports a problem again if the new clone or agent has it too.
         holder.is_added = true;
         holder.problem = None;

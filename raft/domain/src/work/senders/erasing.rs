@@ -1,6 +1,6 @@
 //! The machines that may erase a person's work, or remove their machine.
 //!
-//! Any machine can claim any person's name, so these rules name machines, and follow their trust.
+//! These rules name machines, and follow their trust.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use nexus_ids::{NodeId, TaskId};
 
 use super::action_of;
-use super::approvers::settings_of;
+use super::approvers::{is_machine_of, settings_of};
 use crate::cluster;
 use crate::conversation::{mail, people, tokens};
 use crate::kernel::context::Context;
@@ -89,7 +89,10 @@ fn untrusting_member(
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn may_remove(state: &dyn Read, node: NodeId, sender: NodeId, at: u64) -> Result<bool, Fault> {
-    if consent::trusts(state, node, sender)? {
+    let trust = Trust::load(state)?;
+    // A temporary machine whose inviter has left belongs to nobody.
+    let is_abandoned = trust.principal(node).is_none() && trust.is_permanent(sender);
+    if is_abandoned || trust.trusts(node, sender) {
         return Ok(true);
     }
     Ok(agents::grants(state, node, at)?.iter().any(|(who, grant)| {
@@ -152,7 +155,10 @@ fn responsible_machines(state: &dyn Read, task: &Task) -> Result<BTreeSet<NodeId
         found.extend(people::own_machine(state, person)?);
     }
     let settings = settings_of(state, work.repo())?.unwrap_or_default();
-    found.extend(settings.listed_approvers().iter().map(|approver| approver.node));
+    for approver in settings.listed_approvers() {
+        let members = cluster::members(state)?.into_iter();
+        found.extend(members.filter(|it| is_machine_of(approver, it)).map(|it| it.id));
+    }
     Ok(found)
 }
 

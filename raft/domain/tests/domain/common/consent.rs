@@ -28,8 +28,7 @@ pub(super) fn command() -> BoxedStrategy<ConsentCommand> {
         (subject, number(), answer, text()).prop_map(|(subject, revision, answer, by)| {
             ConsentCommand::Answer { subject, revision, answer, by }
         }),
-        (repo(), any::<bool>())
-            .prop_map(|(repo, is_confined)| ConsentCommand::SetConfined { repo, is_confined }),
+        (text(), text()).prop_map(|(person, by)| ConsentCommand::TrustPerson { person, by }),
         head.prop_map(|(repo, branch, commit, text)| match text {
             Some(text) => ConsentCommand::AskHead { repo, branch, commit, text },
             None => ConsentCommand::AcceptHead { repo, branch, commit },

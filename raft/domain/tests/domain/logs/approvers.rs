@@ -24,7 +24,7 @@ pub(crate) fn number(command: &ConsentCommand) -> usize {
     match command {
         ConsentCommand::Trust { .. } => 0,
         ConsentCommand::Answer { .. } => 1,
-        ConsentCommand::SetConfined { .. } => 2,
+        ConsentCommand::TrustPerson { .. } => 2,
         ConsentCommand::AskHead { .. } => 3,
         ConsentCommand::AcceptHead { .. } => 4,
     }
@@ -76,8 +76,6 @@ fn tasks(owners: &mut Owners) {
 
 fn settings_and_heads(owners: &mut Owners) {
     owners.run(GUEST, add(holding()));
-    let confined = ConsentCommand::SetConfined { repo: repo(), is_confined: true };
-    owners.run(TEMPORARY, Command::Consent(confined));
     owners.run(BEN, settings("make all"));
     answer(owners, Subject::Settings(repo()), Answer::Once);
     owners.run(BEN, settings("make more"));
@@ -94,6 +92,9 @@ fn settings_and_heads(owners: &mut Owners) {
 }
 
 fn trust_and_webhooks(owners: &mut Owners) {
+    owners.run(ALPHA, super::ownership::claim(ANNA.1));
+    let person = ConsentCommand::TrustPerson { person: ANNA.1.into(), by: BEN.1.into() };
+    owners.run(BETA, Command::Consent(person));
     for machine in [Some(ALPHA.0), None] {
         owners.run(BETA, Command::Consent(ConsentCommand::Trust { machine, by: BEN.1.into() }));
     }
@@ -106,7 +107,7 @@ fn trust_and_webhooks(owners: &mut Owners) {
 }
 
 fn settings(setup: &str) -> Command {
-    let approvers = Some(vec![Approver { person: BEN.1.into(), node: BEN.0 }]);
+    let approvers = Some(vec![Approver { person: BEN.1.into(), node: Some(BEN.0) }]);
     let setup = Some(setup.into());
     let land = LandMode::Push;
     configure(RepoSettings { setup, land, approvers, ..RepoSettings::default() })

@@ -79,21 +79,21 @@ pub struct FileValues {
 }
 
 impl RepoSettings {
-    /// Returns the approvers; none if any person may approve.
+    /// Returns the approvers; none if the people who have added the repository approve.
     pub(crate) fn listed_approvers(&self) -> &[Approver] {
         self.approvers.as_deref().unwrap_or_default()
     }
 }
 
-/// A person who may approve a repository's tasks from one machine.
+/// A person who may approve a repository's tasks.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Approver {
     /// The person's id, such as `person:anna`.
     #[n(0)]
     pub person: String,
-    /// The machine.
+    /// The only machine from which they may. If absent, all permanent machines that they own.
     #[n(1)]
-    pub node: NodeId,
+    pub node: Option<NodeId>,
 }
 
 /// The containers in which a repository's agents and commands run.

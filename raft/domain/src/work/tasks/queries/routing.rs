@@ -12,7 +12,7 @@ use crate::kernel::store::{Direction, Fault, Read};
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::command::repos::LandMode;
 use crate::protocol::limits::team::SCAN_MAX;
-use crate::work::consent::{self, Block, Exposure, TaskSources, Trust};
+use crate::work::consent::{self, Block, TaskSources, Trust};
 use crate::work::pauses::Work;
 use crate::work::repos::{self, Repository};
 use crate::work::tasks::model::{Hold, Stage, Task, Workflow};
@@ -63,16 +63,16 @@ impl<'a> Gate<'a> {
         Ok(Self { trust, work, sources: TaskSources::load(state, work)? })
     }
 
-    fn candidate(&self, node: NodeId, exposure: Exposure<'_>) -> Candidate {
-        let missing = self.sources.missing(self.trust, node, exposure);
+    fn candidate(&self, node: NodeId, agent: Option<&str>) -> Candidate {
+        let missing = self.sources.missing(self.trust, node, agent);
         let is_declined = self.sources.is_declined(node);
         Candidate { node, missing, lacks_push: false, is_declined, block: None }
     }
 
     /// Judges a machine that would run the task in a repository, or without one, under an offer.
     pub(super) fn worker(&self, node: NodeId, repo: Option<&Repository>) -> Candidate {
-        let Some(repo) = repo else { return self.candidate(node, Exposure::Host) };
-        let mut candidate = self.candidate(node, Exposure::of_worker(repo.is_confined_on(node)));
+        let mut candidate = self.candidate(node, None);
+        let Some(repo) = repo else { return candidate };
         candidate.block = consent::block(self.trust, repo, self.work.branch(), node);
         let mode = repo.target.as_ref().map(|target| target.settings.land);
         if self.work.stage == Stage::Merging
@@ -90,7 +90,7 @@ impl<'a> Gate<'a> {
         if people::is_person(id) {
             return Ok(None);
         }
-        Ok(consent::machine_of(state, id)?.map(|node| self.candidate(node, Exposure::Agent(id))))
+        Ok(consent::machine_of(state, id)?.map(|node| self.candidate(node, Some(id))))
     }
 
     /// Returns whether the task may go to a person or open agent.
