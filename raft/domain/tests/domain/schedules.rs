@@ -201,6 +201,23 @@ fn task_has_the_settings_and_sources_of_its_schedule() {
 }
 
 #[test]
+fn colleague_who_starts_or_resumes_a_schedule_is_a_source_of_its_task() {
+    let sources = |owners: &Owners| {
+        let ledger = task(owners, schedule(owners).last.unwrap()).workflow.unwrap().consent;
+        ledger.unwrap().sources().collect::<Vec<_>>()
+    };
+    let mut started = scheduled();
+    started.run(BEN, crate::todos::start(ID.0));
+    assert_eq!(sources(&started), [ALPHA.0, BETA.0]);
+
+    let mut resumed = scheduled();
+    resumed.run(ANNA, act(ScheduleAction::Pause));
+    resumed.run(BEN, act(ScheduleAction::Resume { next: hour(1) }));
+    fire_next(&mut resumed);
+    assert_eq!(sources(&resumed), [ALPHA.0, BETA.0]);
+}
+
+#[test]
 fn leader_without_the_time_zone_pauses_the_schedule() {
     let mut owners = scheduled();
     step_to(&mut owners, 1);

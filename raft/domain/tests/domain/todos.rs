@@ -25,7 +25,7 @@ fn create(plan: Plan) -> Command {
     Command::Board(BoardCommand::Create(Box::new(plan)))
 }
 
-fn start(id: u64) -> Command {
+pub(crate) fn start(id: u64) -> Command {
     Command::Board(BoardCommand::Start {
         task: TaskId(id),
         owner: None,

@@ -22,12 +22,13 @@ use crate::protocol::limits::team;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::protocol::texts;
+use crate::work::consent;
 use crate::work::pauses::Work;
 use crate::work::tasks::model::{self, FAILED, PauseCause, Schedule, Stage, Task, Workflow};
 use crate::work::tasks::queries::lookup;
 use crate::work::tasks::updates::new_tasks::{self, NewTask};
-use crate::work::tasks::updates::schedule_rows;
 use crate::work::tasks::updates::task_update::TaskUpdate;
+use crate::work::tasks::updates::{rows, schedule_rows};
 
 /// Makes a new to-do a schedule.
 pub(super) fn create(
@@ -70,7 +71,7 @@ pub(super) fn run(
     what: &ScheduleAction,
 ) -> Result<Reply, CommandError> {
     let task = lookup::task(context.state, id)?;
-    let task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
+    let mut task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
     let mut schedule = schedule_of(&task)?;
     let now = context.now.at;
     let mut creates_task = false;
@@ -84,6 +85,7 @@ pub(super) fn run(
             if schedule.pause.take().is_some() {
                 schedule.repeat.next = *next;
                 schedule.failed.clear();
+                task = record_resumption(context, &task)?;
             }
         }
         ScheduleAction::Fire { due, next, latest_clock } => {
@@ -117,6 +119,14 @@ pub(super) fn run(
     Ok(Reply::Done)
 }
 
+/// Makes the sender a source of a schedule's later tasks, which would not run without them.
+fn record_resumption(context: &mut Context<'_>, before: &Task) -> Result<Task, Fault> {
+    let mut after = before.clone();
+    consent::record_instructions(context, after.draft.get_or_insert_default())?;
+    rows::save(context, Some(before), &after)?;
+    Ok(after)
+}
+
 /// Creates an occurrence now, even during a pause. The next time stays as it is.
 pub(super) fn run_now(
     context: &mut Context<'_>,
@@ -130,7 +140,11 @@ pub(super) fn run_now(
         return Err(Rejection::conflict(what).into());
     }
     check_free(task.id, &schedule_of(task)?)?;
-    Ok(Reply::Numbered { id: create_occurrence(context, task)?.0 })
+
+    // The sender is a source of this occurrence alone.
+    let mut started = task.clone();
+    consent::record_instructions(context, started.draft.get_or_insert_default())?;
+    Ok(Reply::Numbered { id: create_occurrence(context, &started)?.0 })
 }
 
 /// Creates an occurrence, or else changes nothing and returns the refusal.
