@@ -1,6 +1,7 @@
 //! Wiring: builds the components of this crate, and runs their background jobs.
 //! `purges` and `reverts` have the two commands that need several components.
 
+mod attachments;
 mod purges;
 mod reverts;
 

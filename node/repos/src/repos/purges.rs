@@ -4,14 +4,20 @@ use std::time::Duration;
 
 use nexus_contract::ApiError;
 use nexus_contract::repos::Purged;
+use nexus_domain::command::ProjectCommand;
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::command::repos::RepoCommand;
-use nexus_domain::{Event, Fault, Read, RepoId, TaskId, cluster, conversations, repos, tasks};
-use nexus_node_core::errors;
+use nexus_domain::{
+    Command, Event, Fault, Read, RepoId, TaskId, cluster, conversations, repos, tasks,
+};
+use nexus_node_core::caller::{CallerState, person_caller};
+use nexus_node_core::{Call, errors};
+use nexus_node_format::attachments::PROJECT;
 use nexus_rt::boxed;
 use tokio::time::timeout;
 
-use super::Repos;
+use super::attachments::Attachments;
+use super::{COMMAND, Repos};
 use crate::error::RepoError;
 use crate::log::wait_for_event;
 
@@ -27,17 +33,41 @@ const OUT_OF_REACH: [&str; 5] = [
 ];
 
 impl Repos {
-    /// Cancels a task that has not landed, and makes every machine erase its work.
+    /// Cancels a task that has not landed, and makes every machine erase its work and its
+    /// attachments.
     ///
     /// # Errors
     /// If `by` is not a person, the task has landed or has no repository, or no quorum answers.
     #[boxed]
     pub async fn purge(&self, task: TaskId, by: &str) -> Result<Purged, ApiError> {
-        let before = self.context.read(|view| not_erased(view, task)).await?.value;
+        let mut before = self.context.read(|view| not_erased(view, task)).await?.value;
+        let attachments = self.context.read(|view| Attachments::read(view, task)).await?.value;
         self.propose_as(by, RepoCommand::Purge { task }).await?;
+        before.extend(Box::pin(self.delete_attachments(attachments, by)).await);
+
         let offline = self.context.cluster.read_local(|view| offline_machines(view));
         let offline = offline.map_err(errors::read_failed)?;
         Ok(Purged { task: task.to_string(), offline, not_erased: before })
+    }
+
+    /// Deletes the attachments of a purged task, and describes those that remain.
+    async fn delete_attachments(&self, attachments: Attachments, by: &str) -> Vec<String> {
+        let mut remaining = Vec::new();
+        for (name, other) in attachments.shared {
+            remaining.push(format!("the file {PROJECT}/{name}, which task {other} attaches too"));
+        }
+
+        let call = Call::new(COMMAND, CallerState::Known(person_caller(by)));
+        for name in attachments.own {
+            let project = PROJECT.to_owned();
+            let delete = ProjectCommand::DeleteAsset { project, name: name.clone() };
+            if let Err(error) = self.context.propose(&call, Command::Project(delete)).await {
+                let error = ApiError::from(error);
+                remaining
+                    .push(format!("the file {PROJECT}/{name}, so delete it yourself ({error})"));
+            }
+        }
+        remaining
     }
 
     /// Erases what this machine's replica and checks have of purged tasks. The caller has deleted

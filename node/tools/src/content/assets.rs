@@ -20,6 +20,7 @@ use nexus_node_core::{Call, Context, ToolResult, errors, names, write_marks};
 use nexus_node_format::to_u64;
 use nexus_raft::{Committed, ProposeError, View};
 use nexus_rt::boxed;
+use nexus_rt::secrets::Redactor;
 
 use super::revisions;
 use super::uploads::{self, Payload, Source, Timeouts};
@@ -127,6 +128,15 @@ async fn store(
     expected: Option<&Expected>,
     StoreOptions { field, timeouts }: StoreOptions,
 ) -> Result<Stored, ApiError> {
+    if has_secret(&mut file).await? {
+        let text = format!(
+            "{} contains a secret of this machine, and every machine could read the file: remove \
+             the secret from it, and try again",
+            path.name
+        );
+        return Err(ApiError::invalid(text).with_field(field));
+    }
+
     let AssetPath { project, name } = normalize_path(context, path)?;
     let expected = if let Some(given) = expected {
         given.clone()
@@ -165,6 +175,27 @@ async fn store(
     };
     let name = name.ok_or_else(|| errors::unexpected_reply(call.tool))?;
     Ok(Stored { committed, name })
+}
+
+/// Returns whether a file contains a stored secret. Redacting it, as in a text, could corrupt it.
+#[boxed]
+async fn has_secret(file: &mut AssetFile) -> Result<bool, ApiError> {
+    let redactor = Redactor::new(Vec::new());
+    let mut window: Vec<u8> = Vec::new();
+    let mut from = 0;
+    while from < file.size && !redactor.patterns().is_empty() {
+        let length = PART_BYTES.min(file.size - from);
+        window.extend(file.source.read(from, length).await?);
+        from += length;
+
+        let text = String::from_utf8_lossy(&window).into_owned();
+        if redactor.patterns().iter().any(|secret| text.contains(secret.as_str())) {
+            return Ok(true);
+        }
+        // A secret may span two parts.
+        window.drain(..window.len().saturating_sub(redactor.longest()));
+    }
+    Ok(false)
 }
 
 /// Returns the revision of a file, if `get_project` has listed that revision to the caller.

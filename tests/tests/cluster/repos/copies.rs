@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use nexus_tests::command::Running;
 use nexus_tests::process::TIMEOUT;
-use nexus_tests::repos::{Machine, PROJECT, write_script};
+use nexus_tests::repos::{Machine, PROJECT, Team, write_file, write_script};
 use nexus_tests::wait;
 
 use super::{ADD_CART, DESK, LAP, MINI, assert_has, count_commits, team_with_clones};
@@ -95,4 +96,40 @@ async fn witness_passes_a_landed_task_to_a_laptop_that_reverts_it() {
 
     mini.nexus(&["repo", "remove", PROJECT]).await;
     assert_eq!(replica(mini), None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn attachment_with_a_secret_is_refused_and_a_purge_deletes_the_others() {
+    const VALUE: &str = "pw-4f9c1e77";
+    let team = Team::with_project(&[], &[]).await;
+    let desk = &team.machines[DESK];
+    let set = desk.node.command(&["secret", "set", "NPM_TOKEN"]);
+    let _stored = Running::with_stdin(set, VALUE.as_bytes()).wait(TIMEOUT).await.success();
+    let stored = async || {
+        let project = ["call", "get_project", r#"{"projectId": "doc_attachments"}"#];
+        desk.node.nexus(&project).await.success().stdout
+    };
+
+    // The secret spans two of the parts in which a file is read.
+    write_file(&desk.home().join("leak.log"), &format!("{}{VALUE}", "x".repeat(256 * 1024 - 4)));
+    let add = ["task", "add", "Leak", "-c", "x", "--project", PROJECT, "--attach", "leak.log"];
+    let refused = desk.try_nexus(&add).await;
+    assert!(!refused.status.success() && refused.stderr.contains("contains a secret"), "{refused}");
+
+    for name in ["own.log", "both.log"] {
+        write_file(&desk.home().join(name), name);
+    }
+    let options = ["--attach", "own.log", "--attach", "both.log"];
+    let first = team.add_task("Add a cart", ADD_CART, &options).await;
+    let second = team.add_task("Add a till", "echo till > till.txt", &options[2..]).await;
+    for id in [&first, &second] {
+        team.wait_for_stage(id, "review").await;
+    }
+    assert!(stored().await.contains("own.log") && !stored().await.contains("leak.log"));
+
+    let purged = desk.nexus(&["task", "purge", &first, "--yes"]).await;
+    assert_has(&purged, &format!("both.log, which task {second} attaches too"));
+    assert!(stored().await.contains("both.log") && !stored().await.contains("own.log"));
+    desk.nexus(&["task", "purge", &second, "--yes"]).await;
+    assert!(!stored().await.contains("both.log"));
 }
