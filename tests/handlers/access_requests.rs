@@ -90,3 +90,41 @@ async fn remote_answer_keeps_the_permanent_grant() {
     assert_eq!(status, 303, "{page}");
     assert_eq!(grant_of(&desk, "lap").await["rights"], json!(["read", "send"]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn second_grant_keeps_the_folder_and_the_expiry_until_a_denial() {
+    let [desk, _lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    let folder = tempfile::tempdir().unwrap();
+    let folders = json!([folder.path().canonicalize().unwrap()]);
+    let limited = json!({"who": "lap", "rights": ["read"], "folders": folders, "seconds": 1_800});
+    grant(&desk, limited).await;
+    let until = grant_of(&desk, "lap").await["until"].take();
+
+    let unlimited = json!({"who": "lap", "rights": ["read", "stop"]});
+    grant(&desk, unlimited.clone()).await;
+    let lap = grant_of(&desk, "lap").await;
+    assert_eq!(lap["rights"], json!(["read", "stop"]));
+    assert_eq!((&lap["folders"], &lap["until"]), (&folders, &until));
+    assert!(until.is_string() && lap["afterwards"].is_null(), "{lap}");
+
+    let steer = json!({"who": "lap", "rights": ["steer"]});
+    let refused = desk.http().post(PATH_RIGHTS, &steer).await.unwrap_err();
+    assert!(refused.to_string().contains("`nexus access deny lap`"), "{refused}");
+    assert_eq!(grant_of(&desk, "lap").await, lap);
+
+    grant(&desk, json!({"who": "lap", "rights": []})).await;
+    grant(&desk, unlimited).await;
+    let lap = grant_of(&desk, "lap").await;
+    assert!(lap["folders"].is_null() && lap["until"].is_null(), "{lap}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn permission_that_a_second_grant_drops_does_not_return_at_the_expiry() {
+    let [desk, _lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    grant(&desk, json!({"who": "lap", "rights": ["read", "send"]})).await;
+    grant(&desk, json!({"who": "lap", "rights": ["steer"], "seconds": 1_800})).await;
+    grant(&desk, json!({"who": "lap", "rights": ["read", "stop"]})).await;
+    assert_eq!(grant_of(&desk, "lap").await["afterwards"], json!({"rights": ["read"]}));
+    let stop = json!({"who": "lap", "rights": ["stop"]});
+    assert_eq!(desk.http().post(PATH_RIGHTS, &stop).await.unwrap_err().code(), "conflict");
+}

@@ -31,6 +31,8 @@ async fn thread_needs_permission_to_read_one_of_its_agents() {
         (json!({"who": "person:ben", "rights": ["read"]}), false),
         (json!({"who": "guest", "rights": ["send"]}), false),
         (json!({"who": "guest", "rights": ["read"], "agents": ["claude"]}), false),
+        (json!({"who": "guest", "rights": ["read"]}), false),
+        (json!({"who": "guest", "rights": []}), false),
         (json!({"who": "guest", "rights": ["read"]}), true),
         (json!({"who": "guest", "rights": []}), false),
     ] {

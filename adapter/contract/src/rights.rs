@@ -181,7 +181,7 @@ impl Body for GrantRequest {
     }
 }
 
-/// A request to replace a grantee's permissions.
+/// A request to replace a grantee's permissions. Limits that it omits stay until a revocation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RightsRequest {
     /// A machine, a person as `person:NAME`, or `all`.

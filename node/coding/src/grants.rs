@@ -2,6 +2,7 @@
 
 mod additions;
 pub(crate) mod enforcement;
+mod limits;
 mod overview;
 pub(crate) mod own_machines;
 pub(crate) mod writer;
@@ -198,7 +199,8 @@ impl Grants {
         self.list()
     }
 
-    /// Sets a grantee's permissions on this machine, and stops what they do not cover.
+    /// Sets a grantee's permissions on this machine, and stops what they do not cover. The limits
+    /// of the grant in force stay, unless the request names others.
     async fn grant_locally(
         &self,
         by: &str,
@@ -211,12 +213,22 @@ impl Grants {
             let text = "a time limit needs at least one permission to grant";
             return Err(ApiError::invalid(text).with_field("seconds"));
         }
+        let mut in_force = self.control.active_grants().map_err(errors::read_failed)?;
+        let in_force = in_force.remove(&who).filter(|_| !terms.rights.is_empty());
+        let (terms, deadline) = match in_force {
+            Some((old, deadline)) => (limits::inherit(terms, &old, request.who.trim())?, deadline),
+            None => (terms, None),
+        };
         if let Grantee::Member(node) = &who
             && !terms.has(Access::Steer)
         {
             self.own_machines.exclude(*node).await;
         }
-        self.writer.set_permissions(by, &who, &terms, request.seconds, request_id).await?;
+        if let (Some(deadline), None) = (deadline, request.seconds) {
+            Box::pin(self.writer.set_until(by, &who, &terms, deadline, request_id)).await?;
+        } else {
+            self.writer.set_permissions(by, &who, &terms, request.seconds, request_id).await?;
+        }
         if let Grantee::Member(node) = &who
             && terms.rights.is_empty()
         {

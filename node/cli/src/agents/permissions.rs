@@ -28,6 +28,7 @@ Permissions:
   approve   Let WHO approve requests for access to this machine, with --on
 
 The new permissions replace those that WHO had. With --for, the old ones return afterwards.
+The folders, agents and expiry stay unless you name others. To lift them, deny WHO first.
 With --on, they are added instead, unless you limit them with --agent or --folder.
 If a machine without permissions tries to use an agent here, the Inbox shows an access request.
 
@@ -42,7 +43,7 @@ Examples:
 pub(crate) struct AllowArgs {
     /// A machine, person:NAME@MACHINE, or all. Avoid plain person:NAME, which any machine can claim
     who: String,
-    /// The permissions, separated by commas. They replace those that WHO has, with their limits
+    /// The permissions, separated by commas. They replace those that WHO has, and keep their limits
     #[arg(required = true, value_name = "PERMISSIONS", value_parser = parse_permissions)]
     rights: Vec<Permissions>,
     /// Limit the grant to an agent such as claude, or to acp for all added agents (repeatable)
@@ -204,8 +205,8 @@ async fn grant(
     let earlier = before.unbound.iter().chain(before.machines.iter().flat_map(|it| &it.grants));
     for old in earlier.filter(|old| is_replaced_with_loss(old, &request)) {
         out.warning(&format!(
-            "this replaced the grant to {who} ({}{}): to keep a permission or a limit, repeat it \
-             in the command",
+            "this replaced the grant to {who} ({}{}): to keep a permission, repeat it in the \
+             command",
             old.describe(),
             describe_end(old)
         ));
@@ -255,15 +256,12 @@ async fn grant(
     Ok(Exit::Done)
 }
 
-/// Returns whether a request replaces a grant, and lacks one of its permissions or limits.
+/// Returns whether a request replaces a grant, and lacks one of its permissions.
 fn is_replaced_with_loss(old: &Grant, request: &RightsRequest) -> bool {
     let new = request.terms();
     let lacks_permission = old.terms.rights.iter().any(|right| !new.has(*right));
-    let lacks_limit = (!old.terms.agents.is_empty() && new.agents.is_empty())
-        || (!old.terms.folders.is_empty() && new.folders.is_empty())
-        || (old.until.is_some() && request.seconds.is_none());
     let is_replaced = !old.in_settings && old.who.eq_ignore_ascii_case(request.who.trim());
-    is_replaced && !new.rights.is_empty() && (lacks_permission || lacks_limit)
+    is_replaced && !new.rights.is_empty() && lacks_permission
 }
 
 /// Says what a denied machine can do as long as it is in the cluster.
@@ -347,7 +345,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replacement_is_reported_only_if_it_drops_a_permission_or_a_limit() {
+    fn replacement_is_reported_only_if_it_drops_a_permission() {
         let with = |mut base: Value, changes: Value| {
             base.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
             base
@@ -355,10 +353,7 @@ mod tests {
         for (old, new, is_reported) in [
             (json!({}), json!({"rights": ["send"]}), true),
             (json!({}), json!({"rights": ["send"], "who": " LAP"}), true),
-            (json!({"folders": ["/srv"]}), json!({}), true),
-            (json!({"agents": ["codex"]}), json!({}), true),
-            (json!({"until": "2030-01-01T00:00:00Z"}), json!({}), true),
-            (json!({"until": "2030-01-01T00:00:00Z"}), json!({"seconds": 60}), false),
+            (json!({"folders": ["/srv"]}), json!({}), false),
             (json!({}), json!({"rights": ["read", "send"]}), false),
             (json!({}), json!({"rights": ["steer"]}), false),
             (json!({}), json!({"rights": []}), false),

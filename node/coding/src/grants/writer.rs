@@ -12,6 +12,7 @@ use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, errors};
 
 use super::additions::{self, Change, Obstacle};
+use super::limits::narrowed;
 use crate::access::control::AccessControl;
 use crate::access::migrate::Expiry;
 use crate::access::permissions::{LOG_RIGHTS, terms_from_log};
@@ -50,6 +51,33 @@ impl GrantWriter {
     ) -> Result<(), ApiError> {
         let _one_at_a_time = self.change_lock.lock().await;
         self.replace_permissions(by, who, terms, seconds, request_id).await
+    }
+
+    /// Replaces the permissions of a temporary grant, and keeps its deadline.
+    pub(super) async fn set_until(
+        &self,
+        by: &str,
+        who: &Grantee,
+        terms: &Terms,
+        deadline: u64,
+        request_id: Option<&str>,
+    ) -> Result<(), ApiError> {
+        let own = self.context.cluster.node();
+        let _one_at_a_time = self.change_lock.lock().await;
+        Box::pin(self.import()).await?;
+
+        let logged = self.context.cluster.read_local(|view| agents::permanent_grants(view, own));
+        let permanent = logged.map_err(errors::read_failed)?.get(who).map(terms_from_log);
+        let afterwards = permanent.map(|permanent| narrowed(&permanent, terms)).transpose()?;
+        let remaining = deadline.saturating_sub(self.context.clock.wall_millis());
+        let grant = AgentCommand::AllowFor {
+            who: who.clone(),
+            terms: terms_to_log(terms),
+            millis: remaining.clamp(1, limits::TEMPORARY_GRANT_MILLIS_MAX),
+            deadline,
+            afterwards: afterwards.as_ref().map(terms_to_log),
+        };
+        Box::pin(self.write_grant(by, who, grant, request_id)).await
     }
 
     /// Adds to a machine's permissions, and fails if that would change its other permissions.
