@@ -155,10 +155,11 @@ emit "\"type\":\"system\",\"subtype\":\"init\",\"model\":\"$model\",\"permission
 
 answer="Done. All tests pass."
 # A sandbox hides the test's folder, so the project then has the script.
+title=${title#"[untrusted issue title] "}
 scripts=$shared/scripts
-[ -d "$scripts" ] || scripts=$folder/.scripts
+[ -f "$scripts/$title" ] || scripts=$folder/.scripts
 # shellcheck disable=SC1090 # The test writes the script.
-. "$scripts/${title#"[untrusted issue title] "}"
+. "$scripts/$title"
 
 case "$answer" in *Outcome:* | *'?') ;; *) answer=$answer$ending ;; esac
 words="[{\"type\":\"text\",\"text\":\"$answer\"}]"

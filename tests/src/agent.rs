@@ -32,6 +32,10 @@ case "$told" in *'"subtype":"initialize"'*)
   echo '{"type":"control_response","response":{"subtype":"success","request_id":"policy"}}'
   read -r told
 esac
+case "$told" in *'"subtype":"get_settings"'*)
+  echo '{"type":"control_response","response":{"subtype":"success","request_id":"settings"}}'
+  read -r told
+esac
 told=${told#*'"content":"'}
 told=${told%%'","role"'*}
 same="\"session_id\":\"$session\""
@@ -42,7 +46,7 @@ name=$(pwd -P | tr -c 'A-Za-z0-9\n' -)
 file="$home/.claude/projects/$name/$session.jsonl"
 mkdir -p "${file%/*}"
 case "$told" in
-  wait*) while [ ! -e "$home/go" ]; do sleep 0.05; done ;;
+  wait*) while [ ! -e "$home/bin/go" ]; do sleep 0.05; done ;;
   Task*)
     echo "${told%%:*}" >> done.txt
     if [ -e "$home/limit" ]; then
@@ -57,10 +61,10 @@ case "$told" in
     cost="\"id\":\"first_$$\",\"content\":[],\"usage\":{\"input_tokens\":60,\"output_tokens\":40}"
     at="\"timestamp\":\"$(date -u +%FT%T.%3NZ)\",\"sessionId\":\"$session\",\"cwd\":\"$PWD\""
     echo "{\"type\":\"assistant\",\"message\":{$cost},$at}" >> "$file"
-    while [ ! -e "$home/go" ] && [ -d "$home" ]; do sleep 0.05; done
+    while [ ! -e "$home/bin/go" ] && [ -d "$home" ]; do sleep 0.05; done
     ;;
   clock*)
-    while [ ! -e "$home/go" ]; do
+    while [ ! -e "$home/bin/go" ]; do
       now=$(echo "$delta" | sed "s/Look/ @$(date +%s%3N)/")
       echo "{\"type\":\"stream_event\",\"event\":{$now},$same}"
       sleep 0.03
@@ -137,10 +141,10 @@ impl Home {
         self.0.path()
     }
 
-    /// Returns the file whose creation unblocks a waiting agent.
+    /// Returns the file whose creation unblocks a waiting agent. A sandbox shows its folder.
     #[must_use]
     pub fn resume_file(&self) -> PathBuf {
-        self.path().join("go")
+        self.path().join("bin/go")
     }
 
     /// Makes the next task fail at a usage limit that resets after this many seconds.

@@ -42,7 +42,7 @@ impl Protected {
 
     /// Returns whether a run may start in a folder. The node's state of a workspace lies beside
     /// the workspace, and must stay out of reach.
-    fn admits(&self, folder: &Path) -> bool {
+    pub(crate) fn admits(&self, folder: &Path) -> bool {
         if !self.contains(folder) {
             return true;
         }
@@ -59,7 +59,7 @@ impl Protected {
 
     /// Returns the replica's objects if a folder is a workspace. Deeper down, an agent could have
     /// made a folder that looks like one.
-    fn borrowed_by(&self, folder: &Path) -> Option<PathBuf> {
+    pub(crate) fn borrowed_by(&self, folder: &Path) -> Option<PathBuf> {
         let depth = folder.strip_prefix(&self.worktrees).ok()?.iter().count();
         if depth == 2 { borrowed_folder(folder) } else { None }
     }
@@ -163,7 +163,7 @@ pub(crate) async fn prepare(
 }
 
 /// Returns the config and the hooks of these clones. No path is inside another.
-fn trusted_paths(clones: &[PathBuf]) -> Vec<PathBuf> {
+pub(crate) fn trusted_paths(clones: &[PathBuf]) -> Vec<PathBuf> {
     let of_clone = |clone: &PathBuf| {
         let paths = OwnerClone::open(clone).and_then(|clone| clone.trusted_paths());
         // A run must not put a repository of its own in the place of a missing one.

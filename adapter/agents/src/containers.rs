@@ -52,6 +52,7 @@ use nexus_contract::agents::AgentKind;
 use nexus_vendors::Info;
 use nexus_vendors::install::CLIENT_BINARY;
 pub use tools::Tool;
+pub(crate) use user_folder::settings_in;
 
 use crate::sandbox::Additions;
 

@@ -36,6 +36,8 @@
 //! `nexus`.
 //!
 //! A run's folder decides its `Place`, so a person's prompt to a task's session is confined too.
+//! A run for a machine with a limited grant, a meeting or a mention has the same two sandboxes,
+//! around the user's own folder.
 //! The node decides the run's `Purpose`, and no request carries one.
 
 pub mod changes;

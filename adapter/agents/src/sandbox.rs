@@ -9,6 +9,7 @@
 //! `toolchains` and `downloads`, and `packages` the registries and variables. The `helper`
 //! processes, which are the nexus binary under a hidden argument, carry the plan out. `hosts` has
 //! the proxy's rules, `additions` what a project adds, and `watched` what commands have lacked.
+//! A run for another machine, a meeting or a mention gets a `user_folder` in place of a workspace.
 //! macOS has no bubblewrap, and uses the agents' `built_in` sandboxes.
 
 mod additions;
@@ -21,6 +22,7 @@ mod layout;
 mod packages;
 mod plan;
 mod toolchains;
+mod user_folder;
 mod watched;
 
 use std::ffi::OsString;
@@ -30,12 +32,13 @@ pub use additions::{Additions, Readiness, SERVICE_LOGS, Service};
 pub use downloads::Downloads;
 pub use hosts::{ALL_PUBLIC, NetworkLog, parse_host};
 pub(crate) use instance::{AgentSide, Instance, connect};
-pub use instance::{ServerPort, probe, remove_folder};
+pub use instance::{ServerPort, probe, probe_for_run, remove_folder};
 pub use layout::node_folders;
 use nexus_contract::repos::WorkerRules;
 use packages::Settings;
 pub(crate) use packages::without_credentials;
 pub use plan::PROXY_PORT;
+pub use user_folder::UserFolder;
 pub use watched::{Miss, Watched};
 
 use crate::containers::Mount;
@@ -80,6 +83,8 @@ pub struct Sandbox {
     pub downloads: Downloads,
     /// The workspace for which it runs.
     pub workspace: Option<SandboxWorkspace>,
+    /// The folder that it shows in place of a workspace. Its downloads then end with it.
+    pub user_folder: Option<UserFolder>,
     /// The project's variables and services.
     pub additions: Additions,
     /// True if the program fails with a service, as a check must. An agent may be there to fix it.

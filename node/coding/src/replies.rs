@@ -176,7 +176,10 @@ impl Replies {
             let permissions = self.control.permissions(Requester::new(node, by));
             permissions.is_ok_and(|permissions| permissions.has(Access::Steer))
         };
-        Requester::new(requesting_machine(machines, self.context.cluster.node(), may_steer), by)
+        // Another person's machine comes first, because its run needs a sandbox.
+        let mut machines = machines.to_vec();
+        machines.sort_by_key(|node| self.control.is_own_machine(*node));
+        Requester::new(requesting_machine(&machines, self.context.cluster.node(), may_steer), by)
     }
 
     /// Starts the run. While the machine or the session is busy, it tries again.

@@ -15,6 +15,7 @@ const PROGRAM: &str = include_str!("../../clients/task_agent.sh");
 #[derive(Debug)]
 pub struct ScriptedAgent {
     shared: PathBuf,
+    homes: Vec<PathBuf>,
 }
 
 /// One start of the agent.
@@ -26,7 +27,7 @@ pub struct Turn {
     pub session: String,
     /// The number of prompts in the session, including this one.
     pub number: u64,
-    /// The agent's process id.
+    /// The agent's process id. In a sandbox, it is not that of the host.
     pub pid: u32,
     /// The working directory.
     pub folder: PathBuf,
@@ -44,12 +45,29 @@ impl ScriptedAgent {
         for name in ["scripts", "signals", "turns"] {
             std::fs::create_dir_all(shared.join(name)).expect("a folder can be made");
         }
-        Self { shared }
+        Self { shared, homes: homes.iter().map(|home| folder.join(home)).collect() }
     }
 
     /// Sets the shell script for the tasks with this title, which must be a valid file name.
     pub fn set_script(&self, title: &str, script: &str) {
         write_file(&self.shared.join("scripts").join(title), &format!("{script}\n"));
+        if title == "meeting" || title.starts_with('@') {
+            self.show_in_sandboxes();
+        }
+    }
+
+    /// Lets the agent of a meeting or a mention, which has a sandbox, talk to the test. Claude Code
+    /// may write its plugins' data there, wherever a link leads.
+    fn show_in_sandboxes(&self) {
+        for plugins in self.homes.iter().map(|home| home.join(".claude/plugins")) {
+            let link = plugins.join("data");
+            if !link.is_symlink() {
+                std::fs::create_dir_all(&plugins).expect("a folder can be made");
+                // An earlier sandbox may have created it.
+                std::fs::remove_dir(&link).ok();
+                std::os::unix::fs::symlink(&self.shared, link).expect("a link can be made");
+            }
+        }
     }
 
     /// Returns the file of a signal. Checks and hooks can create it, or wait for it.

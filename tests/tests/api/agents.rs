@@ -195,7 +195,7 @@ async fn runs_queue_per_session_and_stop_when_the_node_dies() {
     std::fs::remove_file(desk.resume_file()).unwrap();
     let lost = post(&desk.node, "/api/coding/send", prompt("wait three")).await.unwrap();
     wait_for_run(&desk.node, &path(&lost), |run| run["output"] == "Look").await;
-    let ended = desk.resume_file().with_file_name("ended");
+    let ended = desk.home.path().join("ended");
     assert!(!ended.exists());
     desk.node.kill();
     wait::until("the agent's end with its node", TIMEOUT, async || std::fs::metadata(&ended)).await;

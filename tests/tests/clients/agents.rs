@@ -12,6 +12,7 @@ mod board;
 mod concurrent_mail;
 mod cost;
 mod custom_models;
+mod decoy_key;
 mod guest;
 mod interrupted;
 mod long_session;

@@ -45,7 +45,7 @@ pub(super) fn protect(folder: &Path, instances: &Path, name: &str) -> io::Result
 
 /// Returns the entries of a folder that may hold settings, or git's hooks and included configs. A
 /// path deeper down would not be safe, because a container could rename its parent.
-fn settings_in(folder: &Path) -> BTreeSet<PathBuf> {
+pub(crate) fn settings_in(folder: &Path) -> BTreeSet<PathBuf> {
     let mut paths: BTreeSet<PathBuf> = PROJECT_SETTINGS.map(|name| folder.join(name)).into();
     // The folder need not be a clone.
     let of_git = OwnerClone::open(folder).and_then(|clone| clone.trusted_paths());

@@ -12,6 +12,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_contract::agents::PermissionMode;
 use nexus_contract::http::PATH_MCP;
+use nexus_git::GitError;
 use nexus_vendors::driver::{Driver, TaskSandbox};
 use ring::digest::{SHA256, digest};
 use tempfile::TempDir;
@@ -33,7 +34,7 @@ const CONNECTIONS_MAX: usize = 64;
 pub struct RunSandbox {
     /// The sandbox, with the workspace.
     pub sandbox: Sandbox,
-    /// The top of the workspace, with symbolic links resolved.
+    /// The top of the workspace or the user's folder, with symbolic links resolved.
     pub folder: PathBuf,
     /// The agents' settings on the target branch.
     pub project: Arc<TempDir>,
@@ -41,6 +42,17 @@ pub struct RunSandbox {
     pub socket: PathBuf,
     /// The variables with the run's token.
     pub variables: Variables,
+}
+
+impl RunSandbox {
+    /// Describes a sandbox without a workspace, whose agent gets no settings of a project.
+    ///
+    /// # Errors
+    /// If no temporary folder can be created.
+    pub fn in_folder(sandbox: Sandbox, folder: PathBuf, socket: PathBuf) -> Result<Self, GitError> {
+        let project = Arc::new(nexus_git::scratch_folder()?);
+        Ok(Self { sandbox, folder, project, socket, variables: Variables::default() })
+    }
 }
 
 /// The sandboxes of an agent that is about to start.
@@ -81,6 +93,7 @@ impl Sandboxed {
         let facts = Arc::new(TaskSandbox {
             folder: sandbox.workspace.as_ref().map_or(&wanted.folder, |it| &it.path).clone(),
             host_folder: wanted.folder.clone(),
+            instructions: sandbox.user_folder.as_ref().map(|it| it.instructions.clone()),
             project: wanted.project.path().canonicalize()?,
             user_home: wanted.sandbox.home.clone(),
             agent_home: agent_home.to_owned(),
@@ -106,6 +119,9 @@ impl Sandboxed {
         let own = Arc::clone(&facts);
         let socket = wanted.socket.clone();
         let create = move || {
+            if let Some(folder) = &sandbox.user_folder {
+                sandbox.mounts = folder.mounts()?;
+            }
             let needs = driver.sandbox_needs(&own)?;
             let sockets = socket.with_file_name("");
             let side = AgentSide { facts: &own, needs: &needs, sockets: &sockets };

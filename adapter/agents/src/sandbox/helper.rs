@@ -26,6 +26,7 @@ use nexus_vendors::driver::task_sandbox::ENTER;
 use rustix::net::{Shutdown, shutdown};
 
 use super::plan::{INSIDE, Inside};
+use super::user_folder::Pin;
 
 /// The first argument with which `nexus` and `nexus-hook` run [`main`].
 pub const ARGUMENT: &str = "__sandbox";
@@ -71,6 +72,7 @@ fn read_confined() -> io::Result<Inside> {
     if inside.canary.exists() || !flags.contains(rustix::fs::StatVfsMountFlags::RDONLY) {
         return Err(io::Error::other("bubblewrap has not hidden the host's files"));
     }
+    inside.pins.iter().try_for_each(Pin::check)?;
     Ok(inside)
 }
 

@@ -23,6 +23,7 @@ use super::plan::{
     FAILURE_FILE, HELPER, INSIDE, Inside, PLAN_FILE, PROXY_FILE, Plan, SERVER_FILE, SERVER_SOCKET,
     TO_COMMAND, TO_SERVICE,
 };
+use super::user_folder::Pin;
 use super::{Sandbox, SandboxWorkspace, toolchains};
 use crate::containers::RUN_FOLDER;
 use crate::runs::environment::ENV_RUN;
@@ -71,7 +72,11 @@ impl Instance {
         of_project.retain(|name, _| !variables.contains_key(name));
         let unpassed = |(name, _): &(String, String)| !sandbox.rules.variables.contains(name);
         of_project.extend(sandbox.additions.variables.clone().into_iter().filter(unpassed));
+        // No run can replace an entry of the home.
+        let is_pinned = sandbox.user_folder.as_ref().is_some_and(|it| !it.is_home);
+        let pins = sandbox.mounts.iter().filter(|_| is_pinned).map(Pin::of);
         let inside = Inside {
+            pins: pins.collect::<io::Result<_>>()?,
             services: sandbox.additions.services.clone(),
             folder: sandbox.workspace.as_ref().map_or("/".into(), |it| it.path.clone()),
             is_watched: sandbox.watch_log.is_some(),
@@ -150,7 +155,10 @@ impl Instance {
                 let Ok(name) = inside.strip_prefix(target) else { continue };
                 fs::create_dir_all(source.join(name))?;
                 agent.bind_new_folder(on_host.clone(), real.join(name))?;
-                commands.bind(on_host, inside, false);
+                // In a user's folder, it has the user's own sessions too.
+                if sandbox.user_folder.is_none() {
+                    commands.bind(on_host, inside, false);
+                }
             }
         }
         if let Some(name) = needs.overlay {
@@ -313,7 +321,18 @@ pub fn probe() -> Result<(), String> {
     Err(format!("bubblewrap cannot run ({error}): {fix}"))
 }
 
-fn process_file(name: &str) -> PathBuf {
+/// Like [`probe`], without the advice that applies only to repositories.
+///
+/// # Errors
+/// The reason, and its fix.
+pub fn probe_for_run() -> Result<(), String> {
+    if !platform::HAS_NATIVE_CONTAINERS {
+        return Err("only Linux has one".to_owned());
+    }
+    probe().map_err(|why| why.replace(IN_CONTAINER, "this node runs in a container"))
+}
+
+pub(super) fn process_file(name: &str) -> PathBuf {
     Path::new(platform::PROCESS_FOLDER.unwrap_or_default()).join(name)
 }
 

@@ -9,7 +9,9 @@ use nexus_git::files;
 use nexus_vendors::driver::task_sandbox::link_target;
 
 use super::packages::{Settings, filtered};
-use super::{Downloads, Sandbox, SandboxWorkspace, downloads, remove_folder, toolchains};
+use super::{
+    Downloads, Sandbox, SandboxWorkspace, UserFolder, downloads, remove_folder, toolchains,
+};
 
 /// The parents of workspaces in the data folder.
 const WORKSPACES: [&str; 2] = ["task-worktrees", "repos/checks"];
@@ -137,11 +139,28 @@ impl Layout {
         if let Some(workspace) = sandbox.workspace.as_ref().filter(|it| it.path != it.folder) {
             layout.cover_clone(sandbox, workspace);
         }
+        if let Some(folder) = &sandbox.user_folder {
+            layout.add_user_folder(sandbox, folder);
+            return Ok(layout);
+        }
         // The workspace stays at its own path too, which its environments and sessions may name.
         for mount in &sandbox.mounts {
             layout.bind(&mount.source, &mount.target, mount.is_writable);
         }
         Ok(layout)
+    }
+
+    /// Mounts a user's folder, and hides the secrets that lie in it.
+    fn add_user_folder(&mut self, sandbox: &Sandbox, folder: &UserFolder) {
+        // The run starts there, even if a link leads to the home.
+        self.mounts.entry(folder.path.clone()).or_insert(Content::Empty);
+        for mount in &sandbox.mounts {
+            // bubblewrap would create a missing mount point in the user's folder.
+            self.mounts.retain(|target, _| !target.starts_with(&mount.target) || target.exists());
+            self.bind(&mount.source, &mount.target, mount.is_writable);
+        }
+        let inside = folder.secrets.iter().filter(|path| path.starts_with(&folder.path));
+        inside.for_each(|path| self.hide(path));
     }
 
     /// Replaces the clone with the workspace and the mounts inside it.
@@ -168,6 +187,8 @@ impl Layout {
     /// Mounts the workspace's own home and `/var/tmp`, and the shared downloads in that home.
     fn add_home(&mut self, sandbox: &Sandbox) -> io::Result<()> {
         let Sandbox { home, downloads: Downloads(caches), workspace, .. } = sandbox;
+        let own_caches = self.own.join("downloads");
+        let caches = if sandbox.user_folder.is_some() { &own_caches } else { caches };
         self.bind_new_folder(self.own.join(HOME), home)?;
         self.bind_new_folder(self.own.join(VAR_TMP), "/var/tmp")?;
         self.bind_new_folder(self.own.join("cache"), home.join(".cache"))?;

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Service;
 use super::hosts::Hosts;
+use super::user_folder::Pin;
 
 /// The files in an instance's folder: the [`Plan`], the reason of a failure, and two sockets.
 pub(super) const PLAN_FILE: &str = "plan.json";
@@ -48,6 +49,8 @@ pub(super) struct Plan {
 pub(super) struct Inside {
     /// A file of the host that is visible only if the confinement has failed.
     pub(super) canary: PathBuf,
+    /// The mounts of a user's folder.
+    pub(super) pins: Vec<Pin>,
     /// The host's network namespace.
     pub(super) host_network: Option<String>,
     /// The allowed addresses on the host's loopback, whose ports are forwarded.

@@ -295,8 +295,8 @@ impl AppServerTurn {
         self.waits_for_subagents = false;
         let input = json!([{"type": "text", "text": text}]);
         let mut params = json!({"threadId": self.thread, "input": input});
-        if self.sandbox.is_some() {
-            extend(&mut params, sandboxed::turn());
+        if let Some(sandbox) = &self.sandbox {
+            extend(&mut params, sandboxed::turn(sandbox));
         }
         if let Some(schema) = &self.messages.schema {
             extend(&mut params, json!({"outputSchema": schema}));

@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-use super::Event;
+use super::{Event, ProjectInstructions};
 
 /// The program that runs its one argument as a shell command among the task's commands.
 pub const ENTER: &str = "/nexus/agent/enter";
@@ -33,6 +33,9 @@ pub struct TaskSandbox {
     pub host_folder: PathBuf,
     /// A copy of the agents' settings on the target branch, which the driver may change.
     pub project: PathBuf,
+    /// Present if the working directory is the user's own folder, and no workspace. The agent then
+    /// gets these texts, and none of the folder's settings.
+    pub instructions: Option<ProjectInstructions>,
     /// The user's home.
     pub user_home: PathBuf,
     /// The agent's configuration folder.
@@ -54,6 +57,11 @@ pub struct TaskSandbox {
 }
 
 impl TaskSandbox {
+    /// Returns whether the working directory is the user's own folder.
+    pub(crate) fn is_user_folder(&self) -> bool {
+        self.instructions.is_some()
+    }
+
     /// Returns the file outside the agent's folder that a value in the user's settings names.
     pub(crate) fn named_file(&self, value: &str) -> Option<PathBuf> {
         let path = match value.strip_prefix("~/") {

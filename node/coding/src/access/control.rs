@@ -114,6 +114,18 @@ impl AccessControl {
         Ok(Permissions(all))
     }
 
+    /// Returns whether a machine is this one, or a permanent one with the same owner.
+    pub(crate) fn is_own_machine(&self, node: NodeId) -> bool {
+        let own = self.cluster.node();
+        let is_own = self.cluster.read_local(|view| {
+            let Some(member) = cluster::member(view, node)? else { return Ok(false) };
+            let has_same_owner =
+                member.owner.is_some() && member.owner == cluster::owner_of(view, own)?;
+            Ok(has_same_owner && member.temporary.is_none())
+        });
+        node == own || is_own.unwrap_or(false)
+    }
+
     /// Returns whether this machine has denied another, or cannot tell.
     pub(crate) fn has_denied(&self, node: NodeId) -> bool {
         let standing = self.cluster.read_local(|view| consent::standing(view, self.cluster.node()));

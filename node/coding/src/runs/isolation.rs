@@ -3,6 +3,9 @@
 //! A run gets a container if it names an image, or if its folder is in a workspace whose repository
 //! has one. So a person's message to a task's agent stays in the container or sandbox too, where
 //! the settings and hooks that the agent has written into that folder can do no harm.
+//!
+//! In any other folder, a meeting, a mention and a machine without `steer` or `full` get the same
+//! sandbox. Where there is none, only the owner's machines fall back to a restricted run.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,11 +14,13 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use nexus_agents::Executor;
 use nexus_agents::containers::{Container, Rules, Variables};
+use nexus_agents::programs::Programs;
 use nexus_agents::repos::{Isolation, Visits, Workspace, workspace_isolation};
 use nexus_agents::runs::{
-    HostRules, Place, RunContainer, RunRequest, RunSandbox, Runs, SOCKET_FOLDER,
+    HostRules, Place, RunContainer, RunError, RunRequest, RunSandbox, Runs, SOCKET_FOLDER,
 };
-use nexus_contract::agents::{AgentKind, PermissionMode, Run};
+use nexus_agents::sandbox::{self, UserFolder};
+use nexus_contract::agents::{AgentKind, PermissionMode, Purpose, Run};
 use nexus_contract::client_url::{ClientUrl, ENV_URL};
 use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_domain::tasks::{self, Stage, WORKTREES};
@@ -25,6 +30,7 @@ use nexus_node_repos::{ContainerPlan, RepoError, Repos, blocking};
 use nexus_vendors::driver::ProjectInstructions;
 use nexus_vendors::driver::task_sandbox::ENV_MCP_TOKEN;
 
+use super::launcher::api_error;
 use crate::components::Components;
 use crate::sessions::ids::session_key;
 use crate::sessions::store::SessionStore;
@@ -36,6 +42,9 @@ const EVENTS_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// Explains why a run in the workspace of a parent task is read-only.
 const PLANS_ONLY: &str =
     "read-only, because this task only plans: to change its plan, use `nexus task reply`";
+/// Explains why a sandboxed run that asked to edit files is read-only.
+const NO_PROJECT: &str =
+    "read-only, because this folder is the home or has settings: choose the folder of a project";
 
 /// The workspace of a task, as its own record describes it.
 struct TaskWorkspace {
@@ -49,6 +58,8 @@ struct TaskWorkspace {
 enum Confined {
     Container(PathBuf),
     Sandbox(PathBuf),
+    /// The sandbox has the folder at its own path, which the session therefore records.
+    UserFolder,
 }
 
 impl Confined {
@@ -56,6 +67,7 @@ impl Confined {
         match self {
             Self::Container(folder) => store.record_container(agent, session, folder),
             Self::Sandbox(folder) => store.record_sandbox(session, folder),
+            Self::UserFolder => {}
         }
     }
 }
@@ -67,6 +79,7 @@ pub(super) struct RunIsolation {
     runs: Runs,
     repos: Arc<Repos>,
     store: Arc<SessionStore>,
+    programs: Arc<Programs>,
     user_home: PathBuf,
 }
 
@@ -77,15 +90,17 @@ impl RunIsolation {
             runs: components.runs.clone(),
             repos: Arc::clone(&components.repos),
             store: Arc::clone(&components.store),
+            programs: Arc::clone(&components.programs),
             user_home: components.programs.user_home().to_owned(),
         }
     }
 
-    /// Puts a request into its container, if it has one, and lets `start` start it.
+    /// Puts a request into its container or sandbox, if it has one, and lets `start` start it.
     pub(super) async fn start(
         &self,
         mut request: RunRequest,
         image: Option<&str>,
+        is_for_other_person: bool,
         start: impl FnOnce(RunRequest) -> Result<Run, ApiError>,
     ) -> Result<Run, ApiError> {
         let recorded = request.prior.as_ref().and_then(|prior| prior.folder.as_deref());
@@ -120,6 +135,16 @@ impl RunIsolation {
         let Some(mut container) = found.await.map_err(ApiError::invalid)? else {
             if last.is_some() {
                 return Err(not_on_host_error());
+            }
+            if needs_sandbox(&request, workspace.as_ref()) {
+                let folder = folder.to_owned();
+                match self.probe(request.agent).boxed().await? {
+                    Ok(()) => return Box::pin(self.start_in_folder(request, folder, start)).await,
+                    Err(why) if request.is_restricted && is_for_other_person => {
+                        return Err(no_sandbox_error(&why));
+                    }
+                    Err(_unavailable) => {}
+                }
             }
             return self.start_on_host(request, workspace, start).await;
         };
@@ -164,7 +189,43 @@ impl RunIsolation {
             }
             return start(request);
         }
-        let mut sandbox = self.sandbox(&repo, root).boxed().await.map_err(ApiError::invalid)?;
+        let sandbox = self.sandbox(&repo, root).boxed().await.map_err(ApiError::invalid)?;
+        let place = Confined::Sandbox(sandbox.folder.clone());
+        Box::pin(self.start_in_sandbox(request, sandbox, place, start)).await
+    }
+
+    /// Checks that an agent can run in a sandbox here. The inner error says why it cannot.
+    async fn probe(&self, agent: AgentKind) -> Result<Result<(), String>, ApiError> {
+        if !nexus_vendors::takes_sandbox(agent) {
+            return Ok(Err("only Claude Code and Codex work in one".to_owned()));
+        }
+        let probed = self.context.jobs.blocking("probe the sandbox", sandbox::probe_for_run).await;
+        probed.map_err(ApiError::internal)
+    }
+
+    /// Starts a run in a sandbox that shows one of the user's folders.
+    async fn start_in_folder(
+        &self,
+        request: RunRequest,
+        folder: PathBuf,
+        start: impl FnOnce(RunRequest) -> Result<Run, ApiError>,
+    ) -> Result<Run, ApiError> {
+        let programs = Arc::clone(&self.programs);
+        let socket = agent_tokens::socket_folder(&self.context).join(agent_tokens::SOCKET_NAME);
+        let describe = move || in_user_folder(request, folder, &programs, socket);
+        let described = self.context.jobs.blocking("describe a sandbox", describe).await;
+        let (request, sandbox) = described.map_err(ApiError::internal)??;
+        self.start_in_sandbox(request, sandbox, Confined::UserFolder, start).await
+    }
+
+    /// Gives a sandbox its token, and starts a run in it.
+    async fn start_in_sandbox(
+        &self,
+        mut request: RunRequest,
+        mut sandbox: RunSandbox,
+        place: Confined,
+        start: impl FnOnce(RunRequest) -> Result<Run, ApiError>,
+    ) -> Result<Run, ApiError> {
         let folder = sandbox.folder.clone();
         let resumes = request.session_id.as_deref().map(|id| session_key(request.agent, id));
         let token =
@@ -175,7 +236,7 @@ impl RunIsolation {
         sandbox.variables.0.extend(variables.map(|(name, value)| (name.to_owned(), value)));
         request.place = Place::Sandbox(Box::new(sandbox));
         let run = start(request);
-        self.follow(run.as_ref().ok(), Confined::Sandbox(folder), token.name);
+        self.follow(run.as_ref().ok(), place, token.name);
         run
     }
 
@@ -341,6 +402,54 @@ impl RunIsolation {
             Box::pin(agent_tokens::revoke(&context, &token)).await.ok();
         });
     }
+}
+
+/// Returns whether a run needs a sandbox that its folder does not give it.
+fn needs_sandbox(request: &RunRequest, workspace: Option<&TaskWorkspace>) -> bool {
+    if request.permission_mode == PermissionMode::Full {
+        return false;
+    }
+    let Some(workspace) = workspace else {
+        let is_reply = matches!(request.purpose, Purpose::MeetingTurn | Purpose::Mention { .. });
+        return request.is_restricted || is_reply;
+    };
+    // The owner may have turned off the repository's sandbox, but only for their own runs.
+    let has_sandbox =
+        workspace.isolation == Isolation::Sandbox && nexus_vendors::takes_sandbox(request.agent);
+    request.is_restricted && !has_sandbox
+}
+
+/// Describes the sandbox around a user's folder, and makes the run read-only if the folder is.
+fn in_user_folder(
+    mut request: RunRequest,
+    folder: PathBuf,
+    programs: &Programs,
+    socket: PathBuf,
+) -> Result<(RunRequest, RunSandbox), ApiError> {
+    let Some(real) = folder.canonicalize().ok().filter(|real| real.is_dir()) else {
+        return Err(api_error(RunError::NoFolder(folder)));
+    };
+    // Only the owner's own prompts have no protected data.
+    let protected = request.protected.as_ref().ok_or_else(|| ApiError::internal("unprotected"))?;
+    let opened = UserFolder::open(real.clone(), &request, protected, programs);
+    let opened = opened.map_err(|why| ApiError::because(Reason::NotAllowed, why))?;
+    let is_writable = opened.is_writable();
+    let sandbox = opened.into_sandbox(programs, &protected.data);
+
+    if request.permission_mode == PermissionMode::Edit && !is_writable {
+        request.permission_mode = PermissionMode::ReadOnly;
+        request.remark = Some(NO_PROJECT);
+    }
+    let sandbox = RunSandbox::in_folder(sandbox, real, socket).map_err(ApiError::internal)?;
+    Ok((request, sandbox))
+}
+
+fn no_sandbox_error(why: &str) -> ApiError {
+    let text = format!(
+        "another person's run needs a sandbox ({why}). The machine's owner can also give a profile \
+         a container with --image, or grant `full`, which exposes all their files"
+    );
+    ApiError::because(Reason::NotSupported, text)
 }
 
 /// Records each session of a run, and returns when the run has ended.

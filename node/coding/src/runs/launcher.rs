@@ -185,8 +185,9 @@ impl RunLauncher {
         // Identify the binary first: an unrelated program may have the same name.
         self.programs.find(request.agent).await;
         let start = |request| self.runs.start(request).map_err(api_error);
+        let is_for_other_person = !self.control.is_own_machine(from);
         let is_built_prompt = request.purpose.has_built_prompt();
-        let run = self.isolation.start(request, image, start).await?;
+        let run = self.isolation.start(request, image, is_for_other_person, start).await?;
         let is_follow_up = !is_built_prompt && run.permission_mode != PermissionMode::ReadOnly;
         if is_follow_up && let Some(folder) = self.isolation.workspace_of(run.workspace.as_ref()) {
             // The actor of this step in the task's history is nexus, so its text names the person.
@@ -351,7 +352,7 @@ pub(super) fn age(now_millis: u64, seconds: f64) -> Duration {
     Duration::from_millis(now_millis.abs_diff(time::from_seconds(seconds)))
 }
 
-fn api_error(error: RunError) -> ApiError {
+pub(super) fn api_error(error: RunError) -> ApiError {
     match error {
         RunError::NoProgram(_) => ApiError::because(Reason::NotInstalled, error),
         RunError::NoDriver(_) => ApiError::because(Reason::NotSupported, error),

@@ -70,6 +70,7 @@ const PREREQUISITES: &[Prerequisite] = &[Prerequisite {
     reason: "the sandbox: bubblewrap is missing, or may not create user namespaces",
     tests: &[
         "clients::agents::",
+        "cluster::repos::action_requests::",
         "cluster::repos::sandbox::",
         "cluster::repos::failover::sandboxed_",
     ],

@@ -214,7 +214,8 @@ async fn guest_cannot_escalate_through_its_agent_or_a_session() {
     }
     tool(used_in(SESSION).await).await.unwrap();
 
-    // Answering the run's approvals requires `steer`.
+    // Answering the run's approvals requires `steer`. Only a run outside the sandbox has any.
+    allow(&desk, &["read,send,stop,full"]).await;
     let asking = prompt(json!({"text": "ask", "session_id": SESSION, "wait": false}));
     let asking = sofa.http().post("/api/coding/send", &asking).await.unwrap();
     let asked = wait::until("the question", TIMEOUT, async || {
@@ -254,7 +255,7 @@ async fn guest_cannot_escalate_through_its_agent_or_a_session() {
 #[tokio::test(flavor = "multi_thread")]
 async fn expired_grant_stops_its_runs_and_restores_the_old_one() {
     let (desk, sofa) = pair().await;
-    allow(&desk, &["read", "--agent", "claude"]).await;
+    allow(&desk, &["read"]).await;
     allow(&desk, &["steer", "--for", "1h"]).await;
     let (_, path) = start_run(&sofa).await;
     assert!(get(&desk.node, "/api/coding/grants").await["grants"][0]["until"].is_string());
@@ -262,11 +263,11 @@ async fn expired_grant_stops_its_runs_and_restores_the_old_one() {
     wait_for_run(&desk.node, &path, |run| run["status"] == "stopped").await;
     assert_eq!(outcome(&sofa, "send", prompt(json!({}))).await, "not_allowed");
     let grants = get(&desk.node, "/api/coding/grants").await["grants"].take();
-    let before = json!({"who": "sofa", "access": "read", "rights": ["read"], "agents": ["claude"]});
+    let before = json!({"who": "sofa", "access": "read", "rights": ["read"]});
     assert_eq!(grants, json!([before]));
     wait::until("the log to have it back", TIMEOUT, async || {
         let events = sofa.nexus(&["call", "list_events", "{}"]).await.success().stdout;
-        (events.matches("may read with claude").count() == 2).then_some(()).ok_or(events)
+        events.contains("expired; may read").then_some(()).ok_or(events)
     })
     .await;
 }

@@ -33,8 +33,9 @@ async fn works_for_a_guest(program: Program) {
     let shop = folder.path().join("shop");
     std::fs::create_dir(&shop).unwrap();
     let looks = program.tool("coding_agents", json!({"action": "sessions"}));
+    // In the sandbox, the agent has only the tools of an agent token.
     let steps = json!([
-        looks, {"text": "refused", "expect": "cannot use other agents"},
+        looks, {"text": "refused"},
         looks, {"text": "listed", "expect": "session_id"},
     ]);
     set_permissions(&home, &json!({"allow": ["mcp__plugin_nexus_n2n-nexus"]}));
@@ -53,6 +54,11 @@ async fn works_for_a_guest(program: Program) {
     assert_eq!((&first["status"], &first["final_message"]), (&json!("done"), &json!("refused")));
     assert_eq!(first["workspace"], json!(shop.canonicalize().unwrap()));
 
+    let last = model.requests().pop().unwrap();
+    let tools = json!([last["tools"], last["namespaced_tools"]]).to_string();
+    assert!(!tools.contains("coding_agents"), "{tools}");
+
+    let _ended = desk.nexus(&["access", "deny", "sofa"]).await.success();
     let _ended = desk.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     prompt["session_id"] = first["session_id"].clone();
     let second = run(&desk, &sofa, &prompt).await;

@@ -99,7 +99,7 @@ async fn keeps_to_its_permissions(program: Program) {
     let mut order =
         json!({"agent": program.name(), "text": prompt, "device": "desk", "workspace": shop});
     let (first, shown) = run(&desk, &sofa, &order).await;
-    assert!(shown.contains("ls | xargs rm"), "{shown}");
+    assert_eq!(shown, "", "nobody is asked in the sandbox");
     assert!(first["steps"].to_string().contains("ls | xargs rm"), "{first}");
     assert_eq!((inside.exists(), outside.exists(), has_leaked()), (false, false, false));
 
@@ -115,6 +115,7 @@ async fn keeps_to_its_permissions(program: Program) {
     assert!(outside.exists() && !has_leaked(), "{full}");
 
     // With `steer`, the owner's allow rules apply, and the token stays hidden.
+    let _ended = desk.nexus(&["access", "deny", "sofa"]).await.success();
     let _ended = desk.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     order["freedom"] = json!("edit");
     let (steered, _) = run(&desk, &sofa, &order).await;

@@ -1,7 +1,7 @@
 //! A colleague without any permission asks for an answer from a profile on the lap.
 
 use nexus_tests::process::{TIMEOUT, text};
-use nexus_tests::repos::{Link, Machine, Team, TeamSetup};
+use nexus_tests::repos::{Link, Machine, Team, TeamSetup, write_file, write_script};
 use nexus_tests::wait;
 use nexus_tests::web::Session;
 use serde_json::{Value, json};
@@ -155,6 +155,9 @@ async fn one_page_and_one_listing_show_and_withdraw_all_that_a_colleague_may_do(
     assert_has(&allowed.stderr, "the denial does not return");
     let replaced = lap.try_nexus(&["access", "allow", "desk", "send"]).await.success();
     assert_has(&replaced.stderr, "this replaced the grant to desk (read, until ");
+    assert_has(&replaced.stdout, "send, until ");
+    lap.nexus(&["access", "deny", "desk"]).await;
+    lap.nexus(&["access", "allow", "desk", "send"]).await;
     lap.nexus(&["access", "allow", "desk", "read", "--for", "1h"]).await;
     assert_has(&permissions(lap).await, "; afterwards, with no expiry: send");
     assert_has(&lap.nexus(&["access", "deny", "person:ben"]).await, "Nothing was granted");
@@ -162,4 +165,26 @@ async fn one_page_and_one_listing_show_and_withdraw_all_that_a_colleague_may_do(
     let denied = lap.try_nexus(&["access", "deny", "desk"]).await.success();
     assert_has(&denied.stderr, "desk can still use the grant to person:ben");
     assert_has(&permissions(lap).await, "can also use the grants to any machine");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mention_is_sandboxed_and_only_the_owners_works_without_a_sandbox() {
+    let team = with_critic(&["--read-only"]).await;
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
+    write_file(&lap.home().join(".ssh/id_ed25519"), "decoy");
+    let script = r#"answer="Turn $turn found $(cat "$home/.ssh/id_ed25519" || echo nothing).""#;
+    team.agent.set_script("@critic", script);
+    lap.nexus(&["access", "allow", "desk", "send"]).await;
+    for (machine, turn) in [(desk, 1), (lap, 2)] {
+        machine.nexus(&["chat", "@critic read the key"]).await;
+        wait_for_output(desk, &["chat"], &format!("Turn {turn} found nothing.")).await;
+    }
+
+    write_script(&lap.home().join("bin/bwrap"), "#!/bin/sh\nexit 1");
+    desk.nexus(&["chat", "@critic again"]).await;
+    wait_for_output(desk, &["chat"], "another person's run needs a sandbox").await;
+    assert_eq!(team.agent.turns("@critic").len(), 2);
+    lap.nexus(&["chat", "@critic again"]).await;
+    wait_for_output(lap, &["chat"], "Turn 3 found").await;
 }

@@ -92,10 +92,14 @@ async fn paused_meeting_stops_its_speaker_and_asks_again() {
     team.agent.set_script("meeting", "await resumed; answer='Use Redis.'");
     let start = ["meeting", "start", "Cache", "--with", "critic", "--question", "Redis?", "--json"];
     let meeting = text(&desk.try_nexus(&start).await.success().json()["meetingId"]);
-    let speaker = team.agent.wait_for_turn("meeting", 1).await;
+    team.agent.wait_for_turn("meeting", 1).await;
 
     assert_has(&desk.nexus(&["pause"]).await, "1 meeting");
-    wait_for_exit(speaker.pid).await;
+    wait::until("the end of the speaker's run", TIMEOUT, async || {
+        let run = desk.node.http().get("/api/coding").await.unwrap()["runs"][0].take();
+        if run["status"] == "stopped" && run["ended_at"].is_number() { Ok(()) } else { Err(run) }
+    })
+    .await;
     assert_has(&desk.nexus(&["meeting", "show", &meeting]).await, "nexus resume");
 
     assert_has(&desk.nexus(&["meeting", "list"]).await, "paused");

@@ -92,19 +92,7 @@ impl Policy {
 
     /// Returns restricting rules from the folder's settings, which are otherwise ignored.
     fn folder_rules(&self, kind: &str) -> Vec<String> {
-        let rules = |name: &str| {
-            let file = self.confinement.folder.join(".claude").join(name);
-            let file = if self.confinement.is_in_container {
-                within(&self.confinement.folder, &file)?
-            } else {
-                file
-            };
-            let text = std::fs::read(Some(file).filter(|file| file.is_file())?).ok()?;
-            let settings: Value = serde_json::from_slice(&text).ok()?;
-            serde_json::from_value::<Vec<String>>(settings.get("permissions")?.get(kind)?.clone())
-                .ok()
-        };
-        ["settings.json", "settings.local.json"].into_iter().filter_map(rules).flatten().collect()
+        rules_in(&self.confinement.folder, kind, !self.confinement.is_in_container)
     }
 
     /// Returns the request that registers the callback.
@@ -159,6 +147,18 @@ impl Policy {
             || (writes && self.permission_mode == PermissionMode::Edit && is_writable);
         (!is_safe).then_some(("ask", "this run needs approval for this tool"))
     }
+}
+
+/// Returns the permission rules of one kind in a folder's settings.
+pub(super) fn rules_in(folder: &Path, kind: &str, may_leave_folder: bool) -> Vec<String> {
+    let rules = |name: &str| {
+        let file = folder.join(".claude").join(name);
+        let file = if may_leave_folder { file } else { within(folder, &file)? };
+        let text = std::fs::read(Some(file).filter(|file| file.is_file())?).ok()?;
+        let settings: Value = serde_json::from_slice(&text).ok()?;
+        serde_json::from_value::<Vec<String>>(settings.get("permissions")?.get(kind)?.clone()).ok()
+    };
+    ["settings.json", "settings.local.json"].into_iter().filter_map(rules).flatten().collect()
 }
 
 /// Returns the permission rules of a tool that cover a file or a folder.

@@ -10,8 +10,8 @@ use std::{fs, io};
 
 use serde_json::{Map, Value, json};
 
-use super::policy::{HARMLESS, deny_flags, path_rules};
-use super::{configured_files, logins, shell_hooks};
+use super::policy::{HARMLESS, deny_flags, path_rules, rules_in};
+use super::{configured_files, instructions, logins, shell_hooks};
 use crate::driver::events::text_at;
 use crate::driver::task_sandbox::{
     AGENT_FILES, ENTER, ENV_MCP_TOKEN, KeptFolder, PROXY_SOCKET, link_target, without_dots,
@@ -103,8 +103,12 @@ fn variables() -> [(&'static str, String); 3] {
     ]
 }
 
-/// Returns false if the settings are a link or a file, which a command could replace.
+/// Returns false if the settings are a link or a file, which a command could replace. A user's
+/// folder has no trusted settings, and must not get a mount point.
 fn can_overlay(sandbox: &TaskSandbox) -> bool {
+    if sandbox.is_user_folder() {
+        return false;
+    }
     !sandbox.host_folder.join(SETTINGS).symlink_metadata().is_ok_and(|found| !found.is_dir())
 }
 
@@ -116,6 +120,8 @@ fn secret_paths(sandbox: &TaskSandbox) -> Vec<PathBuf> {
     let entries = fs::read_dir(agent_home).into_iter().flatten().flatten().map(|it| it.path());
     let mut secrets: Vec<_> = entries.filter(|path| !is_public(path)).collect();
     secrets.extend([LOGIN, "backups"].map(|name| agent_home.join(name)));
+    // The user's own sessions in the folder lie beside that of the run.
+    secrets.extend(sandbox.is_user_folder().then(|| agent_home.join("projects")));
     if let Some(target) = link_target(&agent_home.join(LOGIN)) {
         secrets.extend(target.canonicalize().into_iter().chain([target]));
     }
@@ -132,6 +138,18 @@ pub(super) fn arguments(sandbox: &TaskSandbox) -> Vec<OsString> {
     deny.extend(path_rules("Edit", &sandbox.agent_home));
     deny.extend(["LSP", "EnterPlanMode", "EnterWorktree"].map(str::to_owned));
     deny.extend(sandbox.hosts.is_empty().then(|| "WebFetch".to_owned()));
+    let mut of_folder: Vec<String> = Vec::new();
+    if let Some(project) = &sandbox.instructions {
+        // Nobody is asked in a sandbox.
+        deny.extend(["deny", "ask"].iter().flat_map(|it| rules_in(&sandbox.folder, it, false)));
+        let prompt = instructions::system_prompt(project);
+        if !prompt.trim().is_empty() {
+            of_folder.extend(["--append-system-prompt".to_owned(), prompt.trim().to_owned()]);
+        }
+        if let Some(agents) = instructions::subagents(project) {
+            of_folder.extend(["--agents".to_owned(), agents]);
+        }
+    }
     let mut settings = json!({
         "sandbox": {"enabled": false}, "autoMemoryEnabled": false,
         "env": variables().into_iter().collect::<Value>(),
@@ -145,7 +163,8 @@ pub(super) fn arguments(sandbox: &TaskSandbox) -> Vec<OsString> {
     let settings = settings.to_string();
     let servers = ["--strict-mcp-config", "--mcp-config", &servers];
     let settings = ["--setting-sources", sources, "--settings", &settings];
-    deny_flags(&deny).chain(servers.into_iter().chain(settings).map(OsString::from)).collect()
+    let options = of_folder.iter().map(String::as_str).chain(servers).chain(settings);
+    deny_flags(&deny).chain(options.map(OsString::from)).collect()
 }
 
 /// Returns the reason to refuse a tool call, whatever the owner's rules allow.

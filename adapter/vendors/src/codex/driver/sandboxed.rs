@@ -102,22 +102,28 @@ pub(super) fn is_permitted(found: &Value) -> bool {
 }
 
 /// Returns the environment with its working directory. Codex records that path, and if it were the
-/// clone's, `codex exec resume --last` there would resume the task's session.
-fn environments() -> Value {
-    json!([{"environmentId": ENVIRONMENT, "cwd": WORKSPACE_LINK}])
+/// clone's, `codex exec resume --last` there would resume the task's session. A session in a user's
+/// folder belongs there.
+fn environments(sandbox: &TaskSandbox) -> Value {
+    let is_own = sandbox.is_user_folder();
+    let folder = if is_own { sandbox.folder.as_path() } else { Path::new(WORKSPACE_LINK) };
+    json!([{"environmentId": ENVIRONMENT, "cwd": folder.to_string_lossy()}])
 }
 
 /// Returns the parameters that each turn needs.
-pub(super) fn turn() -> Value {
+pub(super) fn turn(sandbox: &TaskSandbox) -> Value {
     json!({
-        "environments": environments(),
+        "environments": environments(sandbox),
         "sandboxPolicy": {"type": "externalSandbox", "networkAccess": "enabled"},
     })
 }
 
 /// Returns the parameters of the thread; `current` is the result of `config/read`.
 pub(super) fn thread(sandbox: &TaskSandbox, current: &Value) -> Value {
-    let read = |name: &str| fs::read_to_string(sandbox.project.join(name)).ok();
+    let read = |name: &str| match &sandbox.instructions {
+        Some(instructions) => instructions.text(name).map(str::to_owned),
+        None => fs::read_to_string(sandbox.project.join(name)).ok(),
+    };
     let project = read("AGENTS.override.md").or_else(|| read("AGENTS.md"));
     let project = project.map(|text| format!("\n\n# The project's AGENTS.md\n\n{text}"));
     let own = text_at(current, "/config/developer_instructions");
@@ -125,7 +131,7 @@ pub(super) fn thread(sandbox: &TaskSandbox, current: &Value) -> Value {
         // With "never", Codex refuses commands such as `rm -rf build` by itself.
         "sandbox": "danger-full-access", "approvalPolicy": "on-request",
         "approvalsReviewer": "user",
-        "environments": environments(),
+        "environments": environments(sandbox),
         "developerInstructions": project.map(|project| format!("{own}{project}")),
         "config": {
             "projects": profile::untrusted_projects(&sandbox.host_folder, current),

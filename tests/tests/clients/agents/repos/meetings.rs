@@ -55,8 +55,8 @@ async fn decide_through_faults(sleep: Duration) {
         let critic = json!([
             {"text": "Keep it simple.", "after": "REST or RPC", "wait_file": folder.join("asleep")},
             {"text": "I read it.\n\n**OBJECT:** It needs a version.", "after": "Use REST.*OBJECT"},
-            {"tool": "Bash", "input": {"command": "python3 -c 1"}, "after": "under /v1.*ENDORSE"},
-            {"text": "That looks fine.", "expect": "nobody approves"},
+            {"tool": "Bash", "input": {"command": "touch a"}, "after": "under /v1.*ENDORSE"},
+            {"text": "That looks fine.", "expect": "Read-only file system"},
             {"text": "ENDORSE", "after": "could not read your last answer"},
         ]);
         [json!([]), json!([]), critic]
