@@ -10,7 +10,8 @@
 //! 5. the actor may propose this command through this node;
 //! 6. there is room to record the answer;
 //! 7. if the actor belongs to an agent token, that token is valid and within its limits; and the
-//!    sender has the permission ([`senders`]), or else the audit log records the refusal;
+//!    sender may act as the actor and has the permission ([`senders`]), or else the audit log
+//!    records the refusal;
 //! 8. the command runs on an overlay of its own; if it is refused, its writes and events are
 //!    discarded. Otherwise the moderated meetings that it changed take their next step.
 //!
@@ -60,6 +61,25 @@ pub fn apply(
     entry: &Entry,
     events: &mut Vec<Event>,
 ) -> Result<Result<Reply, Rejection>, Fault> {
+    apply_as(store, entry, Identity::Checked, events)
+}
+
+/// The treatment of an entry whose machine acts as another owner's caller.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Identity {
+    /// The entry is refused.
+    Checked,
+    /// The entry is applied, because it was acknowledged before the rule existed.
+    Accepted,
+}
+
+/// Like [`apply`], with a choice for the check of the caller's owner.
+pub(crate) fn apply_as(
+    store: &mut dyn Store,
+    entry: &Entry,
+    identity: Identity,
+    events: &mut Vec<Event>,
+) -> Result<Result<Reply, Rejection>, Fault> {
     // The clock also moves for an entry that is refused.
     let now = clock::advance(store, &entry.stamp)?;
 
@@ -77,7 +97,7 @@ pub fn apply(
     let outcome = match requests::look_up(store, entry, hash, watermark.as_ref())? {
         Lookup::Answered(outcome) => outcome,
         Lookup::Refused(refusal) => Err(refusal),
-        Lookup::New => run_new(store, entry, now, hash, &mut watermark, events)?,
+        Lookup::New => run_new(store, entry, identity, now, hash, &mut watermark, events)?,
     };
 
     // Every proposal says which of its node's requests were answered, so that their records can be
@@ -111,6 +131,7 @@ fn check_ids(entry: &Entry) -> Result<(), Rejection> {
 fn run_new(
     store: &mut dyn Store,
     entry: &Entry,
+    identity: Identity,
     now: Clock,
     hash: [u8; 16],
     watermark: &mut Option<Watermark>,
@@ -130,7 +151,7 @@ fn run_new(
     let outcome = if late {
         Err(Rejection::TooLate)
     } else {
-        let outcome = run_command(store, entry, now, caller.as_ref(), events)?;
+        let outcome = run_command(store, entry, identity, now, caller.as_ref(), events)?;
         if matches!(entry.proposal.command, Command::System(_) | Command::Cluster(_)) {
             // These may have changed the watermark: by a boot, a removal, or the founding of the
             // cluster.
@@ -195,6 +216,7 @@ fn authorize(
 fn run_command(
     store: &mut dyn Store,
     entry: &Entry,
+    identity: Identity,
     now: Clock,
     caller: Option<&CallerRow>,
     events: &mut Vec<Event>,
@@ -217,8 +239,12 @@ fn run_command(
     }
     let command = &entry.proposal.command;
 
+    let refusal = match (senders::refusal(context, command)?, identity) {
+        (None, Identity::Checked) => senders::identity_refusal(context, command)?,
+        (refusal, _) => refusal,
+    };
     // The record of a refusal goes directly to the store, because the overlay is discarded.
-    if let Some(refusal) = senders::refusal(context, command)? {
+    if let Some(refusal) = refusal {
         let record = audit::refusal_of(context, command)?;
         audit::keep_refusal(store, &record)?;
         return Ok(Err(refusal));

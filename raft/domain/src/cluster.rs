@@ -12,6 +12,7 @@ pub(crate) mod former;
 pub(crate) mod invites;
 pub mod keys;
 pub(crate) mod liveness;
+pub mod owners;
 pub(crate) mod signers;
 pub(crate) mod tables;
 pub(crate) mod temporary;

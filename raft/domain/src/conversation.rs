@@ -10,6 +10,7 @@ pub(crate) mod event_details;
 pub mod mail;
 pub(crate) mod meetings;
 pub mod notices;
+pub mod ownership;
 pub(crate) mod pauses;
 pub mod people;
 pub(crate) mod profiles;

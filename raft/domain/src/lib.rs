@@ -125,7 +125,8 @@ mod work;
 pub use apply::{membership, system};
 pub use content::{bodies, documents, projects};
 pub use conversation::{
-    bus, chat, conversations, decisions, mail, notices, people, questions, reminders, rooms,
+    bus, chat, conversations, decisions, mail, notices, ownership, people, questions, reminders,
+    rooms,
 };
 pub use kernel::{clock, codec, digest, due, names, requests, store, tally};
 pub use protocol::{command, entry, event, labels, limits, problem, rejection, reply, sealed};

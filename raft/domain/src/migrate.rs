@@ -20,6 +20,7 @@ mod histories;
 mod instances;
 mod mail;
 mod offers;
+mod owners;
 mod refusals;
 mod retired;
 mod rows;
@@ -141,6 +142,7 @@ impl Migration {
         // A row keeps its shape through later versions, so every state needs every pass.
         let mut passes = histories::passes();
         passes.extend(rows::passes());
+        passes.push(owners::pass());
         passes.extend(mail::passes());
         passes.extend(instances::passes());
         passes.push(offers::pass());

@@ -18,6 +18,8 @@ use crate::protocol::command::{ClusterCommand, Role};
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::work::{consent, tasks};
+pub(crate) use owners::change as change_owner;
+pub use owners::missing_confirmations;
 pub use rebuild::{NewCluster, rebuild};
 pub(super) use removal::continue_removal;
 #[cfg(feature = "testing")]

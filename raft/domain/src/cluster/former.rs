@@ -2,7 +2,7 @@
 
 use nexus_ids::NodeId;
 
-use crate::cluster::tables;
+use crate::cluster::{owners, tables};
 use crate::kernel::context::Context;
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::limits::consent::FORMER_NAMES_MAX;
@@ -34,6 +34,7 @@ pub(crate) fn remember(context: &mut Context<'_>, node: NodeId, name: &str) -> R
     if names.len() >= FORMER_NAMES_MAX {
         let (forgotten, _) = names.remove(0);
         remember_removals_above(context, forgotten)?;
+        owners::forget_temporary(context.state, forgotten)?;
     }
     names.push((node, name.into()));
     tables::FORMER_NAMES.put(context.state, (), &names)

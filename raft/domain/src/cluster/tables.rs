@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use nexus_ids::NodeId;
 
 use crate::cluster::liveness::NodeRow;
+use crate::cluster::owners::{FormerOwner, OwnerRequest};
 use crate::cluster::{ClusterRow, Invite, Member, Signers, Voters};
 use crate::kernel::tables::{Table, TableId};
 
@@ -23,3 +24,9 @@ pub(crate) const SIGNERS: Table<(), Signers> = Table::new(TableId::Signers);
 pub(crate) const NODES: Table<NodeId, NodeRow> = Table::new(TableId::Nodes);
 /// The names of the most recently removed machines, oldest first; one row.
 pub(crate) const FORMER_NAMES: Table<(), Vec<(NodeId, String)>> = Table::new(TableId::FormerNames);
+/// The id of everybody who owns or owned a machine, with their present id.
+pub(crate) const OWNER_NAMES: Table<String, String> = Table::new(TableId::OwnerNames);
+/// The last owners of removed machines.
+pub(crate) const FORMER_OWNERS: Table<NodeId, FormerOwner> = Table::new(TableId::FormerOwners);
+/// The open requests of members for another owner.
+pub(crate) const OWNER_REQUESTS: Table<NodeId, OwnerRequest> = Table::new(TableId::OwnerRequests);

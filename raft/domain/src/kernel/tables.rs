@@ -95,6 +95,11 @@ pub(crate) enum TableId {
     InstanceActivity = 0x25,
     StoredInstances = 0x26,
 
+    // cluster/owners
+    OwnerNames = 0xc4,
+    FormerOwners = 0xc5,
+    OwnerRequests = 0xc6,
+
     // cluster/events
     Events = 0x28,
     EventWindow = 0x29,

@@ -8,8 +8,10 @@ use minicbor::{Decode, decode};
 
 use super::completion::attempt;
 use super::retired::{Board, Cluster, Consent, Observation, Retired, System};
-use super::{FIRST_VERSION, PENDING, Pending, causes, refusals, require_pending, second_names};
-use crate::apply::apply;
+use super::{
+    FIRST_VERSION, PENDING, Pending, causes, owners, refusals, require_pending, second_names,
+};
+use crate::apply::{Identity, apply_as};
 use crate::cluster;
 use crate::conversation::meetings;
 use crate::kernel::store::{Fault, Read, Store};
@@ -28,6 +30,9 @@ const LAST_GATED_VERSION: u32 = 28;
 
 /// The first version in which a removal needed the trust of the machine.
 const FIRST_VERSION_WITH_OWNERS: u32 = 20;
+
+/// The last version in which any machine could act as any person.
+const LAST_VERSION_WITH_SHARED_NAMES: u32 = 28;
 
 /// The position of the command in a proposal.
 const COMMAND_FIELD: u8 = 5;
@@ -172,7 +177,15 @@ fn run(
     }
 
     let is_repeated = requests::is_answered(store, actor, entry.stamp.node, request)?;
-    let outcome = apply(store, entry, &mut Vec::new())?;
+    let shares_names = *version <= LAST_VERSION_WITH_SHARED_NAMES;
+    if shares_names
+        && !is_repeated
+        && let Command::Cluster(command) = &entry.proposal.command
+    {
+        attempt(store, entry.stamp.node, entry.index, |context| owners::replay(context, command))?;
+    }
+    let identity = if shares_names { Identity::Accepted } else { Identity::Checked };
+    let outcome = apply_as(store, entry, identity, &mut Vec::new())?;
     if is_repeated {
         return Ok(false);
     }

@@ -7,8 +7,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::cluster::tables::MEMBERS;
-use crate::cluster::{self, Member};
+use crate::cluster::{self, Member, owners};
 use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::conversations::{self, CallerRow, caller_row};
 use crate::conversation::{mail, people};
@@ -25,7 +24,7 @@ const JOIN_MILLIS: u64 = 10 * 60 * 1000;
 
 /// Makes the names that the acting machine has left behind second names of its owner.
 pub(super) fn merge_all(context: &mut Context<'_>) -> Result<(), CommandError> {
-    let mut member = cluster::existing(context.state, context.node)?;
+    let member = cluster::existing(context.state, context.node)?;
     let Some(inviter) = member.invited_by else { return Ok(()) };
     let Some(owner) = cluster::owner_of(context.state, inviter)? else { return Ok(()) };
 
@@ -33,8 +32,7 @@ pub(super) fn merge_all(context: &mut Context<'_>) -> Result<(), CommandError> {
     let own_name = format!("{IMAGE_PERSON}-{}", member.name.to_ascii_lowercase());
     let is_compose_node = owner == IMAGE_PERSON && member.role == Role::Voter;
     if is_compose_node && member.owner.as_ref() == Some(&own_name) {
-        member.owner = Some(owner);
-        MEMBERS.put(context.state, member.id, &member)?;
+        owners::assign(context, member, &owner)?;
         return merge(context, &own_name);
     }
 

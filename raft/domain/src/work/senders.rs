@@ -2,13 +2,14 @@
 //!
 //! Both have an allow-list of command kinds, so a new command is refused until it is listed here.
 //! A token that calls through a temporary machine has to pass both lists. `approvers` limits who
-//! may approve and push in a repository, and `erasing` who may erase or remove. Every refusal of
-//! this module appears in the audit log.
+//! may approve and push in a repository, `erasing` who may erase or remove, and `identity` as whom
+//! a machine may act. Every refusal of this module appears in the audit log.
 //!
 //! Changing the answer for an existing command needs a new state version.
 
 mod approvers;
 mod erasing;
+mod identity;
 
 use alloc::format;
 
@@ -31,6 +32,8 @@ use crate::work::{repos, tasks};
 pub(crate) use crate::work::senders::approvers::{can_review, check_approvers, includes_machine};
 pub(crate) use crate::work::senders::erasing::tell_of_purge;
 pub use crate::work::senders::erasing::{is_denied_by_most, may_remove};
+pub(crate) use crate::work::senders::identity::refusal as identity_refusal;
+pub use crate::work::senders::identity::refuse_caller;
 
 /// The command kinds for messages and tasks, which tokens and temporary machines may propose.
 #[rustfmt::skip]

@@ -7,6 +7,7 @@ mod effects;
 mod families;
 mod faults;
 mod golden;
+mod identity;
 mod idle_runs;
 mod landing;
 mod logs;

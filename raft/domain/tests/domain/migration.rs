@@ -48,7 +48,7 @@ static FIXTURES: LazyLock<Vec<Fixture>> = LazyLock::new(|| {
 });
 
 /// Makes a change as a node does: on an overlay, whose digests are then sealed.
-fn sealed<T>(state: &mut MemoryStore, change: impl FnOnce(&mut dyn Store) -> T) -> T {
+pub(crate) fn sealed<T>(state: &mut MemoryStore, change: impl FnOnce(&mut dyn Store) -> T) -> T {
     let mut overlay = Overlay::new(&*state);
     let result = change(&mut overlay);
     digest::seal(&mut overlay, 1).unwrap();
@@ -57,7 +57,7 @@ fn sealed<T>(state: &mut MemoryStore, change: impl FnOnce(&mut dyn Store) -> T) 
 }
 
 /// Migrates a state, and returns the number of steps.
-fn migrate_rows(state: &mut MemoryStore, mut migration: Migration) -> usize {
+pub(crate) fn migrate_rows(state: &mut MemoryStore, mut migration: Migration) -> usize {
     (1..).find(|_| sealed(state, |store| migration.step(store).unwrap())).unwrap()
 }
 

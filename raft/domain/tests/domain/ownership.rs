@@ -55,16 +55,17 @@ fn machine_with_the_login_name_of_another_is_another_person() {
 }
 
 #[test]
-fn owner_changes_only_on_the_machine_or_on_one_that_it_trusts() {
+fn colleague_cannot_change_the_owner_of_a_machine_that_trusts_it() {
     let mut owners = start();
-    owners.refuse(BETA, set_owner(ALPHA, BEN.1), "alpha does not trust this machine");
+    owners.run(ALPHA, trust(BETA));
+    for person in [BEN.1, "person:free"] {
+        owners.refuse(BETA, set_owner(ALPHA, person), "alpha is not yours, and has not agreed");
+    }
     owners.refuse(TEMPORARY, set_owner(ALPHA, BEN.1), "temporary");
-    for invalid in ["anna", "person:", "person:a b", "claude:anna"] {
+    for invalid in ["anna", "person:", "person:a b", "claude:anna", "person:Ben"] {
         owners.refuse(ALPHA, set_owner(ALPHA, invalid), "person");
     }
-    owners.run(ALPHA, trust(BETA));
-    owners.run(BETA, set_owner(ALPHA, "person:ann"));
-    assert_eq!(owner(&owners, ALPHA), "person:ann");
+    assert_eq!(owner(&owners, ALPHA), ANNA.1);
 }
 
 #[test]
@@ -74,11 +75,6 @@ fn purge_needs_the_author_or_a_trusted_machine_and_tells_the_author() {
     owners.run(BEN, add(holding()));
     let task = owners.submit(ANNA, None);
     owners.refuse(BEN, purge(task), "ask a person on alpha");
-    // Neither her name nor owning a machine under it is enough.
-    let impostor = (BETA.0, ANNA.1);
-    owners.run(BETA, set_owner(BETA, ANNA.1));
-    owners.register(impostor);
-    owners.refuse(impostor, purge(task), "ask a person on alpha");
     assert!(!was_told(&owners, ANNA, "purged"));
     owners.run(ALPHA, trust(BETA));
     owners.run(BEN, purge(task));

@@ -202,9 +202,9 @@ fn question_of_a_paused_agent_stays_open_but_a_colleague_is_told() {
 
 #[test]
 fn only_a_grant_needs_no_home() {
-    let elsewhere = (BETA.0, ANNA.1);
     let mut owners = start();
+    let elsewhere = (crate::logs::votes::join_as_own(&mut owners).0, ANNA.1);
     owners.run(elsewhere, deny_alpha());
-    assert!(owners.send((BETA.0, WORKER.1), deny_alpha()).is_err());
+    assert!(owners.send((elsewhere.0, WORKER.1), deny_alpha()).is_err());
     assert!(owners.send(elsewhere, Command::Pause(PauseCommand::Pause)).is_err());
 }

@@ -115,14 +115,13 @@ fn thread_is_found_by_its_latest_name_until_it_is_deleted() {
 }
 
 #[test]
-fn only_the_person_on_a_trusted_machine_deletes() {
+fn only_the_person_on_their_own_machine_deletes() {
     let mut owners = start();
     send(&mut owners, PEER, ANNA, "kept");
     owners.refuse(WORKER, delete(PEER, u64::MAX), "only a person");
     owners.refuse(GUEST, delete(PEER, u64::MAX), "delete direct messages");
     let on_beta = (BETA.0, ANNA.1);
-    owners.register(on_beta);
-    owners.refuse(on_beta, delete(PEER, u64::MAX), "alpha does not trust this machine");
+    assert!(owners.send(on_beta, delete(PEER, u64::MAX)).is_err());
     assert_eq!(texts(&owners, ANNA, PEER), ["kept"]);
 }
 

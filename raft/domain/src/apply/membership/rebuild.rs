@@ -15,7 +15,7 @@ use super::removal;
 use crate::apply::system;
 use crate::cluster::tables::{CLUSTER, MEMBERS, SIGNERS, VOTERS};
 use crate::cluster::voters::Voters;
-use crate::cluster::{ClusterRow, Machine, Signers, events, members};
+use crate::cluster::{ClusterRow, Machine, Member, Signers, events, members, owners};
 use crate::kernel::clock::{self, CLOCK};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Store};
@@ -103,6 +103,9 @@ fn replace_members(context: &mut Context<'_>, new: &NewCluster<'_>) -> Result<()
 
     let member = machine.member(context, context.node, new.name.into(), Role::Voter);
     MEMBERS.put(context.state, context.node, &member)?;
+    if let Some(owner) = inherited_owner(&old, new.name) {
+        owners::assign(context, member, owner)?;
+    }
     requests::admit(context.state, context.node)?;
     consent::inherit(context, &trusted)?;
     let voters = Voters { voters: Vec::from([context.node]) };
@@ -112,4 +115,16 @@ fn replace_members(context: &mut Context<'_>, new: &NewCluster<'_>) -> Result<()
     let detail = format!("from cluster {} with {}", before.cluster, names.join(", "));
     events::record(context, new.action, Some(row.cluster), Some(detail))?;
     Ok(())
+}
+
+/// Returns the owner of the old member with this name, or else the cluster's only person. Without
+/// either, the new member claims its owner by its login name.
+fn inherited_owner<'a>(old: &'a [Member], name: &str) -> Option<&'a str> {
+    if let Some(namesake) = old.iter().find(|member| member.name == name) {
+        return namesake.owner.as_deref();
+    }
+    let permanent = old.iter().filter(|member| member.temporary.is_none());
+    let mut people = permanent.map(|member| member.owner.as_deref());
+    let first = people.next()??;
+    people.all(|person| person == Some(first)).then_some(first)
 }

@@ -10,7 +10,7 @@ use nexus_ids::NodeId;
 
 use crate::cluster::tables::MEMBERS;
 use crate::cluster::{
-    Member, display_name, events, existing, former, invites, members, signers, voters,
+    Member, display_name, events, existing, former, invites, members, owners, signers, voters,
 };
 use crate::conversation::conversations::nodes::Walk;
 use crate::conversation::mail::tell_owners;
@@ -86,6 +86,7 @@ pub(super) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Faul
     invites::withdraw_all(context.state, node)?;
     voters::forget(context.state, node)?;
     signers::forget(context, node)?;
+    owners::remember(context.state, node)?;
     MEMBERS.delete(context.state, node)?;
     requests::retire(context.state, node)?;
 

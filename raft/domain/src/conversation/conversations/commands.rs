@@ -11,7 +11,7 @@ use super::presence::{bring_online, default_name, free_name, save, touch};
 use super::{CallerRow, Totals, caller_row, instances, nodes, reports, successors, turns};
 use crate::cluster::{self, events};
 use crate::conversation::conversations::tables;
-use crate::conversation::{chat, mail, people, tokens};
+use crate::conversation::{chat, mail, ownership, people, tokens};
 use crate::kernel::clock::Clock;
 use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::names;
@@ -305,13 +305,18 @@ impl Profile<'_> {
 }
 
 /// Checks that the caller `id` may take a name.
-fn check_name_is_free(state: &dyn Read, name: &str, id: &str) -> Result<(), CommandError> {
+fn check_name_is_free(context: &Context<'_>, name: &str, id: &str) -> Result<(), CommandError> {
+    let state: &dyn Read = &*context.state;
     let holder = if crate::conversation::profiles::profile(state, name)?.is_some() {
         "a profile"
     } else if tokens::withholds_name(state, name, id)? {
         "an agent token"
     } else if tables::NAMES.get(state, name)?.is_some_and(|holder| holder != id) {
         "another agent"
+    } else if ownership::withholds_name(state, name, id)?
+        || ownership::other_owner(state, context.node, &ownership::person_id(name))?.is_some()
+    {
+        "a person"
     } else {
         return Ok(());
     };
@@ -334,7 +339,7 @@ fn set_profile(context: &mut Context<'_>, wanted: &Profile<'_>) -> Result<Reply,
             let what = "name: cannot change, because it is that of the agent token; leave it out";
             return Err(Rejection::forbidden(what).into());
         }
-        check_name_is_free(context.state, name, &before.id)?;
+        check_name_is_free(context, name, &before.id)?;
         name.clone_into(&mut after.name);
     }
     if let Some(note) = wanted.note {

@@ -9,7 +9,7 @@ use alloc::string::String;
 use super::presence::{free_name, save, touch};
 use super::tables::STORED_INSTANCES;
 use super::{CallerRow, task_number};
-use crate::conversation::{chat, people, profiles, tokens};
+use crate::conversation::{chat, ownership, people, profiles, tokens};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::names;
 use crate::kernel::store::{Fault, Read};
@@ -59,6 +59,7 @@ pub(super) fn appear(context: &mut Context<'_>, wanted: &str) -> Result<Reply, C
 fn is_reserved(state: &dyn Read, name: &str) -> Result<bool, Fault> {
     Ok(name == chat::CLUSTER
         || task_number(name).is_some()
+        || ownership::withholds_name(state, name, "")?
         || profiles::profile(state, name)?.is_some()
         || people::find(state, name)?.is_some_and(|row| people::is_person(&row.id)))
 }

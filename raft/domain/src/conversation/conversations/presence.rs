@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use nexus_ids::{CallerId as _, NodeId};
 
 use crate::conversation::conversations::{CallerRow, activity, addresses, closed, tables, turns};
-use crate::conversation::{mail, people, tokens};
+use crate::conversation::{mail, ownership, people, tokens};
 use crate::kernel::clock::Clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::names;
@@ -153,7 +153,9 @@ pub(super) fn bring_online(
 pub(super) fn free_name(state: &dyn Read, id: &str, wanted: &str) -> Result<String, CommandError> {
     let base = names::base(wanted, '#');
     let free = names::free(wanted, base, '#', limits::NAME_CHARS_MAX, |name| {
-        Ok(tables::NAMES.has(state, name)? || tokens::withholds_name(state, name, id)?)
+        Ok(tables::NAMES.has(state, name)?
+            || tokens::withholds_name(state, name, id)?
+            || ownership::withholds_name(state, name, id)?)
     })?;
     Ok(free.ok_or_else(|| {
         Rejection::conflict("name: is taken, as are its variants up to #1000; choose another")

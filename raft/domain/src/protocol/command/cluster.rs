@@ -210,7 +210,8 @@ pub enum ClusterCommand {
         #[n(0)]
         person: String,
     },
-    /// Changes the owner of the proposing machine, or of one that trusts it.
+    /// Asks for another owner of one of the sender's own machines, or confirms such a request of
+    /// another machine. A free name needs no confirmation.
     #[n(15)]
     SetOwner {
         /// The node's id.

@@ -39,17 +39,13 @@ pub(super) fn refusal(
     let sender = context.node;
     let why = if let Command::Cluster(ClusterCommand::Remove { node }) = command {
         refuse_removal(context, *node)?
-    } else if let Command::Cluster(ClusterCommand::SetOwner { node, .. }) = command {
-        let untrusting = untrusting_member(state, *node, sender)?;
-        untrusting.map(|name| {
-            format!("{name} does not trust this machine; change its owner on {name} itself")
-        })
     } else if let Command::Repo(RepoCommand::Purge { task }) = command {
         refuse_purge(state, *task, sender)?
     } else if let Command::Mail(MailCommand::Delete { is_abandoned, .. }) = command
         && *is_abandoned != Some(true)
     {
-        refuse_mail_deletion(context)?
+        // These are the caller's own messages.
+        None
     } else if SHARED.contains(&command.kind()) {
         denier_of(state, sender)?.map(|name| {
             let action = action_of(command);
@@ -108,16 +104,6 @@ fn refuse_removal(context: &Context<'_>, node: NodeId) -> Result<Option<String>,
             "{name} does not trust this machine; ask its owner to remove it, or if it is gone for \
              good, run `nexus machine remove {name} --lost`"
         )
-    }))
-}
-
-/// Refuses to delete a person's direct messages, unless their own machine trusts the sender.
-fn refuse_mail_deletion(context: &Context<'_>) -> Result<Option<String>, Fault> {
-    let Some(caller) = context.caller else { return Ok(None) };
-    let Some(own) = people::own_machine(context.state, &caller.id)? else { return Ok(None) };
-    let untrusting = untrusting_member(context.state, own, context.node)?;
-    Ok(untrusting.map(|name| {
-        format!("{name} does not trust this machine; delete these messages on {name} itself")
     }))
 }
 

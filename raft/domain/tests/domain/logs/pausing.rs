@@ -8,9 +8,9 @@ use nexus_domain::command::repos::Report;
 use nexus_domain::command::{Command, MeetingCommand, PauseCommand};
 use nexus_domain::{Entry, Reply, TaskId};
 
-use super::idle_runs;
-use super::owners::{ALPHA, ANNA, BETA, Owners, Sender, WORKER, step};
+use super::owners::{ALPHA, ANNA, Owners, Sender, WORKER, step};
 use super::plans::fire_timers;
+use super::{idle_runs, votes};
 
 /// The number of commands that only this log has.
 pub(crate) const COMMANDS: usize = 2;
@@ -29,7 +29,8 @@ pub(crate) fn log() -> Vec<Entry> {
     owners.skip(2 * MEETING_TICKS);
     resume(&mut owners, ANNA);
 
-    owners.run((BETA.0, ANNA.1), deny_alpha());
+    let gamma = votes::join_as_own(&mut owners);
+    owners.run((gamma.0, ANNA.1), deny_alpha());
     owners.entries
 }
 
