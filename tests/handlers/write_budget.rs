@@ -51,7 +51,7 @@ async fn work_of(node: &Node, caller: &Caller, tool: &str, args: Value) -> Work 
 async fn post_in_the_global_chat_keeps_its_budget() {
     let node = Node::bootstrap("desk").await;
     let work = work_of(&node, &instance("bot"), "send_message", json!({"message": "Hello"})).await;
-    assert_eq!(work, Work { reads: 26, lookups: 1, scans: 0, rows: 9 });
+    assert_eq!(work, Work { reads: 28, lookups: 1, scans: 0, rows: 9 });
 }
 
 #[tokio::test]
@@ -60,7 +60,7 @@ async fn direct_message_keeps_its_budget() {
     register(&node, &codex("b"), "b").await;
     let message = json!({"to": "codex:b", "text": "Hello", "expectsReply": false});
     let work = work_of(&node, &codex("a"), "send", message).await;
-    assert_eq!(work, Work { reads: 45, lookups: 5, scans: 2, rows: 15 });
+    assert_eq!(work, Work { reads: 46, lookups: 5, scans: 2, rows: 15 });
 }
 
 #[tokio::test]
@@ -71,5 +71,5 @@ async fn post_in_a_meeting_keeps_its_budget() {
     call(&node, &codex("a"), "join_meeting", json!({"meetingId": meeting})).await;
     let post = json!({"meetingId": meeting, "message": "Hello"});
     let work = work_of(&node, &codex("a"), "send_message", post).await;
-    assert_eq!(work, Work { reads: 31, lookups: 1, scans: 1, rows: 10 });
+    assert_eq!(work, Work { reads: 32, lookups: 1, scans: 1, rows: 10 });
 }

@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use nexus_contract::http::Done;
-use nexus_contract::{ApiError, ErrorCode, Hint};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint};
 use nexus_domain::cluster::Member;
 use nexus_domain::{Fault, NodeId, Read, cluster, repos};
-use nexus_node_core::{Context, errors, owner, problems};
+use nexus_node_core::{Context, errors, problems};
 use nexus_raft::{Cluster, MemberState};
 use nexus_rt::boxed;
 
 use crate::lan::Lan;
 use crate::members::{self, Removal};
+use crate::owners;
 
 /// The time in which another machine must fetch the key that lets machines join.
 const KEY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -83,8 +84,8 @@ fn only_copies(state: &dyn Read, node: NodeId) -> Result<Vec<String>, Fault> {
     Ok(all.into_iter().map(|repo| repo.name).collect())
 }
 
-/// Removes the entry that this machine had before it was reinstalled, and takes its name and its
-/// owner. Permissions are not taken over, because nothing proves that it is the same machine.
+/// Removes the entry that this machine had before it was reinstalled, takes its name, and asks for
+/// its owner. Permissions are not taken over, because nothing proves that it is the same machine.
 ///
 /// # Errors
 /// If there is no such machine, it is online, or no quorum answers. If it has another owner, unless
@@ -113,11 +114,14 @@ pub async fn replace(
 
     members::remove(handle, name, Removal { is_lost: true, ..options }).await?;
     let name = lan.take_name(old.name.clone()).await;
-    if let Some(person) = old.owner.clone() {
-        owner::set(context, handle.node(), person).await?;
-    }
 
     let mut report = format!("Removed the old entry of {}. This machine is now {name}.", old.name);
+    let person = old.owner.as_deref().and_then(|id| id.caller_kind().person());
+    if let Some((own, person)) = own.zip(person)
+        && let Some(next_step) = owners::request(context, own, person).await?
+    {
+        report.push_str(&format!(" Its owner is unchanged. {next_step}"));
+    }
     if old.is_always_on && handle.set_always_on(handle.node()).await.is_err() {
         report.push_str(&format!(
             " To give it the vote again, run `nexus machine always-on {name}` on the other machine."

@@ -14,6 +14,7 @@ pub mod machine_work;
 pub mod members;
 mod newest_writes;
 pub mod outbox;
+pub mod owners;
 pub mod peer_requests;
 pub mod quota;
 pub mod rollout;

@@ -1,12 +1,11 @@
-//! Removes machines, and changes their owners.
+//! Removes and renames machines.
 
-use nexus_contract::browsers::PERSON;
 use nexus_contract::http::Done;
-use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Listing};
+use nexus_contract::{ApiError, ErrorCode, Hint, Listing};
 use nexus_domain::cluster::{self, Member};
 use nexus_domain::{NodeId, Rejection};
 use nexus_node_config::value;
-use nexus_node_core::{Context, errors, owner};
+use nexus_node_core::{Context, errors};
 use nexus_raft::{Cluster, ProposeError};
 use nexus_rt::boxed;
 
@@ -19,29 +18,6 @@ pub struct Removal {
     pub accepts_losing_key: bool,
     /// True if it is gone for good, so that its owner cannot remove it.
     pub is_lost: bool,
-}
-
-/// Makes a person the owner of the member with this name or id.
-///
-/// # Errors
-/// If there is no such member, it does not trust this one, or no quorum answers.
-#[boxed]
-pub async fn set_owner(context: &Context, name: &str, person: &str) -> Result<Done, ApiError> {
-    let person = value::person(person.trim())
-        .map_err(|fix| ApiError::of_field(ErrorCode::InvalidArguments, "owner", &fix))?;
-    let members = context.read(|view| cluster::members(view)).await?.value;
-    let member = find(&members, name)?;
-    owner::set(context, member.id, format!("{PERSON}{person}")).await?;
-    let mut report = format!("{} belongs to {person}.", member.name);
-    let former = member.owner.as_deref().and_then(|id| id.caller_kind().person());
-    if let Some(former) = former.filter(|former| *former != person) {
-        report.push_str(&format!(
-            " The messages and tasks of {former} stay theirs: see `nexus inbox --as {former}`. To \
-             sign a browser in as {person}, run `nexus open` on {}.",
-            member.name
-        ));
-    }
-    Ok(Done::new(report))
 }
 
 /// Gives this machine another name.

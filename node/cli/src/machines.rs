@@ -19,13 +19,16 @@ use crate::workers;
 use crate::{Exit, Failure, LocalArgs, percent_encoded};
 
 const OWNER_HELP: &str = "\
-Commands on a machine act as its owner, unless you pass --as. A machine that joins with --mine
-belongs to the owner of its inviter. Any other invite makes another person.
+A machine acts only as its owner. One that joins with --mine belongs to the owner of its inviter.
+Any other invite makes another person.
+
+A name that is taken needs two commands: one on the machine, and one with --on by the name's owner.
+If they have lost all their machines, every other person runs the second command.
 
 Examples:
   nexus machine owner                  List the owners of all machines
-  nexus machine owner ann              Make ann the owner of this machine
-  nexus machine owner ann --on lap     Do that for lap, which has to trust this machine";
+  nexus machine owner ann              Make ann the owner of this machine, or ask for that
+  nexus machine owner ann --on lap     Confirm that lap belongs to ann";
 
 const ALWAYS_ON_HELP: &str = "\
 With two machines, one has the only vote. It passes the vote on before it sleeps or shuts down, and
@@ -37,7 +40,8 @@ Examples:
 
 const REPLACE_HELP: &str = "\
 Run this on a machine that was reinstalled, and has joined again under a name such as lap-2. It
-removes the old entry, which must be offline, and takes its name and its owner.";
+removes the old entry, which must be offline, and takes its name. If the entry had another owner,
+the command says who has to confirm that this machine is theirs.";
 
 const AFTER_HELP: &str = "\
 `nexus invite` and `nexus join` add a machine, and `nexus leave` takes this one out.

@@ -10,7 +10,8 @@ use nexus_contract::ApiError;
 use nexus_contract::agents::{Purpose, Run};
 use nexus_contract::coding::SendRequest;
 use nexus_contract::error::coding::PeerError;
-use nexus_domain::NodeId;
+use nexus_domain::{NodeId, tokens};
+use nexus_node_core::owner;
 use nexus_raft::Cluster;
 use nexus_rt::boxed;
 use serde::de::DeserializeOwned;
@@ -89,7 +90,12 @@ impl Router {
     ) -> Result<Value, ApiError> {
         let machine_of = request.run_id().and_then(|run| self.remote_runs.machine_of(run));
         let machine = machine.filter(|name| !name.is_empty()).or(machine_of.as_deref());
-        let Some(member) = self.peers.find_remote(machine)? else {
+        let member = self.peers.find_remote(machine)?;
+        // A run is recorded under `by`, and another machine believes it. A token may call anywhere.
+        if (member.is_some() || request.starts_run()) && tokens::token_of(by).is_none() {
+            owner::check_caller(&self.cluster, by)?;
+        }
+        let Some(member) = member else {
             let requester =
                 Requester { requests_access, ..Requester::new(self.cluster.node(), by) };
             return self.dispatcher.answer(requester, request, Audited::Commands).await;

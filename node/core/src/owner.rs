@@ -1,12 +1,12 @@
-//! The person who owns this machine.
+//! The person who owns this machine, and the callers that it may act as.
 
 use std::time::Duration;
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::command::ClusterCommand;
-use nexus_domain::{Actor, Command, NodeId, cluster};
-use nexus_raft::{Hint, Request};
+use nexus_domain::{Actor, Command, NodeId, cluster, senders};
+use nexus_raft::{Cluster, Hint, ProposeError, Request};
 use nexus_rt::{CancellationToken, boxed};
 
 use crate::{Context, errors};
@@ -27,10 +27,29 @@ pub fn recorded(context: &Context, node: NodeId) -> Option<String> {
     context.cluster.read_local(|view| cluster::owner_of(view, node)).ok().flatten()
 }
 
-/// Makes a person the owner of a machine.
+/// Checks that this machine may act and read as a caller. The log checks each write again, but a
+/// read makes no entry.
 ///
 /// # Errors
-/// If that machine does not trust this one, the cluster is too old, or no quorum answers.
+/// If the caller belongs to another owner, or the local state cannot be read.
+pub fn check_caller(cluster: &Cluster, id: &str) -> Result<(), ApiError> {
+    let refusal = cluster.read_local(|view| senders::refuse_caller(view, cluster.node(), id));
+    match refusal.map_err(errors::read_failed)? {
+        Some(refusal) => Err(errors::write_failed("nexus", ProposeError::Rejected(refusal))),
+        None => Ok(()),
+    }
+}
+
+/// Returns a person if this machine may act as them, or else its owner.
+pub fn own_or_owner(context: &Context, person: String) -> String {
+    if check_caller(&context.cluster, &person).is_ok() { person } else { id(context) }
+}
+
+/// Asks for a person as the owner of a machine, or confirms that machine's request. A taken name
+/// needs confirmation, so the owner may be unchanged afterwards.
+///
+/// # Errors
+/// If that machine has not agreed, the name is not this owner's to give, or no quorum answers.
 #[boxed]
 pub async fn set(context: &Context, node: NodeId, person: String) -> Result<(), ApiError> {
     propose(context, ClusterCommand::SetOwner { node, person }).await?;

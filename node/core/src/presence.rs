@@ -35,7 +35,7 @@ use nexus_adapter::process;
 use nexus_contract::hook::Process;
 use nexus_domain::command::{Client, Status};
 use nexus_domain::conversations::{self, CallerRow, caller_row, is_awaited};
-use nexus_domain::{mail, tokens};
+use nexus_domain::{mail, ownership, tokens};
 use nexus_raft::{Cluster, View};
 use nexus_rt::Clock;
 pub use open_reads::OpenReads;
@@ -506,7 +506,24 @@ impl Presence {
 
     /// Returns the id under which an instance is stored. Other readers report an error.
     pub(crate) fn stored_instance(&self, id: &str) -> Option<String> {
-        self.cluster.read_local(|view| conversations::stored_instance(view, id)).ok().flatten()
+        let stored = self.cluster.read_local(|view| conversations::stored_instance(view, id));
+        stored.ok().flatten().or_else(|| self.separate_instance(id))
+    }
+
+    /// Returns this machine's own id for an instance whose id is another owner's. Colleagues may
+    /// have the same login name, or run the same script.
+    pub fn separate_instance(&self, id: &str) -> Option<String> {
+        if tokens::token_of(id).is_some() || self.is_home_here(id) {
+            return None;
+        }
+        let node = self.cluster.node();
+        let separate = format!("{id}-n{node}");
+        // The instance keeps that id, with its messages, after the other owner's has ended.
+        let is_separate = self.is_home_here(&separate) || {
+            let owner = self.cluster.read_local(|view| ownership::other_owner(view, node, id));
+            owner.is_ok_and(|owner| owner.is_some())
+        };
+        is_separate.then_some(separate)
     }
 
     /// Returns whether the local state has this node as the home of a conversation or instance.

@@ -232,7 +232,10 @@ fn asset_request(
     caller::assign_instance_id(&mut call, peer.ip());
     let invalid = |violation| ApiError::invalid_arguments(what, violation);
     let caller = caller::instance(&call, shared.node.cluster.node()).map_err(invalid)?;
-    let caller = caller.ok_or_else(|| ApiError::internal("the call was not signed"))?;
+    let mut caller = caller.ok_or_else(|| ApiError::internal("the call was not signed"))?;
+    if let Some(id) = shared.node.presence.separate_instance(&caller.id) {
+        caller.id = id;
+    }
     Ok(AssetRequest { operation: what, caller, request_id: call.request_id, expected: None })
 }
 

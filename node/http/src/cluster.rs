@@ -12,6 +12,7 @@ use nexus_contract::colleagues::OwnerRequest;
 use nexus_contract::http::{ClusterView, DigestView, Done, RenameRequest, TripRequest};
 use nexus_node_admin::departure;
 use nexus_node_admin::members::{self, Removal};
+use nexus_node_admin::owners;
 use nexus_node_admin::{status, trips};
 
 use crate::Shared;
@@ -96,7 +97,7 @@ pub(super) async fn set_owner(
 ) -> Result<Json<Done>, ErrorResponse> {
     let name = crate::respond::path_segment(name, "machine name")?;
     let request: OwnerRequest = crate::respond::parse_body(body)?;
-    Ok(Json(members::set_owner(&shared.node.context, &name, &request.owner).await?))
+    Ok(Json(owners::set(&shared.node.context, &name, &request.owner).await?))
 }
 
 /// `POST /api/name`.

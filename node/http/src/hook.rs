@@ -12,6 +12,7 @@ use nexus_contract::ApiError;
 use nexus_contract::approvals::{AskAnswer, AskCall};
 use nexus_contract::hook::{HookAnswer, HookCall, HookStatus, WaitAnswer, WaitCall, WaitKind};
 use nexus_node_core::hook::{self, ParsedHook};
+use nexus_node_core::{caller, owner};
 use tokio::time::Instant;
 
 use crate::respond::{ErrorResponse, parse_body};
@@ -27,6 +28,7 @@ pub(super) async fn receive(
     let since = Instant::now();
     let call: HookCall = parse_body(body)?;
     let event = hook::parse(&call)?;
+    owner::check_caller(&shared.node.cluster, &event.id)?;
     let sender = Sender { address: peer.ip(), owns_session: tokenless::has_token(&headers) };
     Ok(Json(answer(&shared, event, &sender, since)?))
 }
@@ -93,6 +95,10 @@ pub(super) async fn wait(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<WaitAnswer>, ErrorResponse> {
     let call: WaitCall = parse_body(body)?;
+    // The wait itself reports an invalid id.
+    if let Ok(id) = caller::conversation_id("sessionId", call.client, &call.session_id) {
+        owner::check_caller(&shared.node.cluster, &id)?;
+    }
     // A long poll must not delay the node's shutdown.
     tokio::select! {
         answer = shared.node.delivery.wait(call) => Ok(Json(answer?)),

@@ -7,6 +7,7 @@ use axum::extract::{FromRequestParts, Query as Pairs};
 use axum::http::Uri;
 use axum::http::request::Parts;
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_core::{Context, owner};
 
 use crate::respond::ErrorResponse;
 
@@ -61,6 +62,17 @@ pub(super) fn pairs(uri: &Uri) -> Result<Vec<(String, String)>, ApiError> {
     pairs.map_err(|rejection| {
         bad_query(format!("the query cannot be read: {}", rejection.body_text()))
     })
+}
+
+/// Refuses a request to any route whose parameter `by` names another owner's caller.
+///
+/// # Errors
+/// If this machine may not act as that caller.
+pub fn check_caller(context: &Context, uri: &Uri) -> Result<(), ApiError> {
+    // The route reports a query that cannot be decoded.
+    let pairs = pairs(uri).unwrap_or_default();
+    let mut callers = pairs.iter().filter(|(name, _)| name == "by");
+    callers.try_for_each(|(_, id)| owner::check_caller(&context.cluster, id))
 }
 
 /// Parses the query of a request.

@@ -37,7 +37,7 @@ use nexus_domain::command::Confirmation;
 use nexus_node_coding::{Agents, ClusterSearch, CodingTool, Replies, Worker};
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller::{self, CallerState};
-use nexus_node_core::{Call, Context, ToolResult, with_note};
+use nexus_node_core::{Call, Context, ToolResult, owner, with_note};
 use nexus_node_repos::{PullRequests, Registry};
 use nexus_rt::boxed;
 use serde_json::{Map, Value, json};
@@ -114,6 +114,11 @@ impl Tools {
         let caller = caller::resolve(&request, node, presence).map_err(invalid)?;
         let caller =
             if catalog::depends_on_caller(spec.name) { caller } else { caller.or_instance() };
+
+        // A token may call through any machine.
+        if let (CallerState::Known(caller), None) = (&caller, bearer) {
+            owner::check_caller(&self.context.cluster, &caller.id)?;
+        }
 
         let peer_name = instances::wanted_name(&request, bearer);
         let subagent = match &caller {

@@ -57,6 +57,7 @@ impl Inbox {
         person: &str,
         detail: Detail,
     ) -> Result<Self, ApiError> {
+        nexus_node_core::owner::check_caller(&context.cluster, person)?;
         // Without a quorum, each read waits for its timeout.
         let (status, work, messages) = tokio::join!(
             context.cluster.status(),

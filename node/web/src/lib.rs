@@ -62,7 +62,7 @@ use axum::{Extension, Router};
 use futures::StreamExt as _;
 use nexus_contract::limits::CALL_BYTES_MAX;
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_node_core::Context;
+use nexus_node_core::{Context, owner};
 use nexus_node_http::node::Node;
 use nexus_node_http::{Shared, assets};
 use nexus_rt::Jobs;
@@ -106,6 +106,13 @@ impl WebUi {
         let phones = PhoneServer::new(&data, port, jobs.clone());
         let diffs = DiffCache::default();
         Arc::new(Self { api, node, jobs, browsers, phones, diffs })
+    }
+
+    /// Returns the session of a request. A browser counts as signed out once its person belongs to
+    /// another owner.
+    fn browser(&self, headers: &HeaderMap) -> Option<Browser> {
+        let browser = self.browsers.find(headers)?;
+        owner::check_caller(&self.node.cluster, &browser.person).is_ok().then_some(browser)
     }
 
     /// Resumes serving signed-in phones and withdrawing the invites of revoked browsers.
@@ -155,7 +162,7 @@ pub(crate) fn routes() -> Router<Arc<WebUi>> {
 
 /// `GET` of a page, of its body alone, or of its changes.
 async fn show(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Response {
-    let Some(browser) = web.browsers.find(&headers) else {
+    let Some(browser) = web.browser(&headers) else {
         return no_session(&web, &headers, &uri);
     };
     let address = Address::of(&uri);
@@ -195,7 +202,7 @@ fn is_opened_by_person(headers: &HeaderMap) -> bool {
 
 /// `GET /live`: the changes of all tabs of a browser, and of its Inbox.
 async fn shared_stream(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Response {
-    match web.browsers.find(&headers) {
+    match web.browser(&headers) {
         Some(browser) => live::shared_stream(&web, &browser, &uri),
         None => signed_out(&web, false),
     }
@@ -215,7 +222,7 @@ async fn submit(
     uri: Uri,
     body: Bytes,
 ) -> Response {
-    let Some(browser) = web.browsers.find(&headers) else {
+    let Some(browser) = web.browser(&headers) else {
         return no_session(&web, &headers, &uri);
     };
     let address = Address::of(&uri);
@@ -278,7 +285,7 @@ async fn project_file(
     uri: Uri,
     path: Result<Path<(String, String)>, axum::extract::rejection::PathRejection>,
 ) -> Response {
-    let Some(browser) = web.browsers.find(&headers) else {
+    let Some(browser) = web.browser(&headers) else {
         return no_session(&web, &headers, &uri);
     };
     let response = assets::get(State(Arc::clone(&web.api)), path, headers).await.into_response();
@@ -292,7 +299,7 @@ async fn task_diff(
     uri: Uri,
     path: Result<Path<String>, axum::extract::rejection::PathRejection>,
 ) -> Response {
-    let Some(browser) = web.browsers.find(&headers) else {
+    let Some(browser) = web.browser(&headers) else {
         return no_session(&web, &headers, &uri);
     };
     match nexus_node_http::tasks::diff(State(Arc::clone(&web.api)), path).await {
@@ -311,7 +318,7 @@ async fn task_image(
     uri: Uri,
     body: Bytes,
 ) -> Response {
-    let Some(browser) = web.browsers.find(&headers) else {
+    let Some(browser) = web.browser(&headers) else {
         return no_session(&web, &headers, &uri);
     };
     let address = Address::of(&uri);
@@ -363,7 +370,7 @@ pub(crate) async fn not_found(
     headers: &HeaderMap,
     uri: &Uri,
 ) -> Option<Response> {
-    let Some(browser) = web.browsers.find(headers) else {
+    let Some(browser) = web.browser(headers) else {
         let accepts = headers.get(ACCEPT)?.to_str().ok()?;
         let wants_page = accepts.contains("text/html") && !uri.path().starts_with("/api/");
         return wants_page.then(|| no_session(web, headers, uri));

@@ -29,6 +29,7 @@ pub(super) async fn create(
 ) -> Result<Json<BrowserLink>, ErrorResponse> {
     let BrowserRequest { person, phone, host } = parse_body(body)?;
     check_person(&person)?;
+    nexus_node_core::owner::check_caller(&web.node.cluster, &person)?;
     if phone {
         return Ok(Json(web.phone_link(&person, host.as_deref(), None).await?));
     }

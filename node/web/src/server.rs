@@ -179,7 +179,9 @@ async fn check_request(web: Arc<WebUi>, routes: Router, mut request: Request) ->
     } else if client.is_phone {
         Err(ApiError::new(ErrorCode::NotFound, "only the web UI is served on this port"))
     } else {
-        web.api.guard.check(request.method(), request.uri().path(), request.headers(), peer)
+        let uri = request.uri();
+        let checked = web.api.guard.check(request.method(), uri.path(), request.headers(), peer);
+        checked.and_then(|()| nexus_node_http::query::check_caller(&web.node.context, uri))
     };
     let (parts, body) = request.into_parts();
     let (body, unread) = web.api.bodies.watch(&parts.headers, body);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_domain::Event;
-use nexus_node_core::Context;
+use nexus_node_core::{Context, owner};
 use nexus_raft::Hint;
 use nexus_rt::{CancellationToken, boxed, next_aligned_tick};
 use tokio::sync::Notify;
@@ -87,6 +87,9 @@ impl GrantEnforcer {
     async fn write_remote_decisions(&self) {
         let Some(mut receiver) = self.remote_approval.take_decisions() else { return };
         while let Some(AccessDecision { by, request, done }) = receiver.recv().await {
+            // This machine writes the grant, and cannot act as a colleague. Its own audit log has
+            // their request.
+            let by = owner::own_or_owner(&self.context, by);
             let list = match request {
                 Some(request) => Box::pin(self.grants.approve_locally(&by, &request, None)).await,
                 None => self.grants.list(),

@@ -70,8 +70,6 @@ struct Stored {
     invites: BTreeSet<String>,
     /// The id of the invite that was used here with `--mine`, until the inviter has answered.
     joined_with: Option<String>,
-    /// The id of that invite, once the inviter has confirmed it.
-    confirmed: Option<String>,
     machines: BTreeMap<NodeId, Status>,
 }
 
@@ -245,22 +243,16 @@ impl OwnMachines {
         result
     }
 
-    /// Asks the inviter to confirm that the invite was created with `--mine`, and takes its owner.
+    /// Asks the inviter to confirm that the invite was created with `--mine`.
     async fn finish_join(&self, id: &str) -> Result<(), ApiError> {
         let own = self.context.cluster.node();
         let used = self.invites()?.into_iter().find(|it| it.id == id && it.used_by == Some(own));
-        match used {
-            Some(invite) if self.exchange(invite.by, true).await? => {
-                // A service repeats its code at every start, which must not undo a later change.
-                let is_first = self.snapshot().confirmed.as_deref() != Some(id);
-                let inherited =
-                    if is_first { owner::recorded(&self.context, invite.by) } else { None };
-                if let Some(person) = inherited {
-                    owner::set(&self.context, own, person).await?;
-                }
-                self.stored.update(|stored| stored.confirmed = Some(id.to_owned()));
-            }
-            _ => tracing::warn!(invite = id, "the inviting machine did not confirm --mine"),
+        let is_confirmed = match used {
+            Some(invite) => self.exchange(invite.by, true).await?,
+            None => false,
+        };
+        if !is_confirmed {
+            tracing::warn!(invite = id, "the inviting machine did not confirm --mine");
         }
         self.stored.update(|stored| stored.joined_with = None);
         Ok(())

@@ -174,6 +174,7 @@ impl GrantWriter {
             let Some(expiry) = expiries.of(&who) else { continue };
             let change = self.replacement_command(&who, &terms_from_log(&terms), &expiry);
             let by = expiry.by.unwrap_or_else(|| nexus_node_core::owner::id(&self.context));
+            let by = nexus_node_core::owner::own_or_owner(&self.context, by);
             self.write_grant(&by, &who, change, None).await?;
         }
         self.control.lent.finish().map_err(internal_error)

@@ -33,6 +33,7 @@ pub(crate) async fn add(
 ) -> Result<Json<AddedTarget>, ErrorResponse> {
     let request: AddRequest = parse_body(body)?;
     check_person(&request.by)?;
+    nexus_node_core::owner::check_caller(&web.node.cluster, &request.by)?;
     let phone_url = phone_url(&web, &request.by).await;
     Ok(Json(Box::pin(web.node.notifier.add(request, phone_url)).await?))
 }
