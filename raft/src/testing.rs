@@ -60,8 +60,33 @@ impl Cluster {
     /// # Errors
     /// If the cluster does not admit the machine, or its folder cannot be written.
     pub async fn admit_in_memory(&self, newcomer: &Config, role: Role) -> Result<(), OpenError> {
+        self.admit_with_invite(newcomer, role, false).await
+    }
+
+    /// Like [`Self::admit_in_memory`], for a machine of this machine's owner.
+    ///
+    /// # Errors
+    /// If the cluster does not admit the machine, or its folder cannot be written.
+    pub async fn admit_own_in_memory(
+        &self,
+        newcomer: &Config,
+        role: Role,
+    ) -> Result<(), OpenError> {
+        self.admit_with_invite(newcomer, role, true).await
+    }
+
+    async fn admit_with_invite(
+        &self,
+        newcomer: &Config,
+        role: Role,
+        is_own: bool,
+    ) -> Result<(), OpenError> {
         let invited = self.invite(role, INVITE_TTL).await;
         let code = invited.map_err(|error| OpenError::Later(error.to_string()))?.code;
+        if is_own {
+            let shared = self.share_owner(code.id()).await;
+            shared.map_err(|error| OpenError::Later(error.to_string()))?;
+        }
         let key = NodeKey::generate()?;
         let request = JoinRequest {
             invite: code.id().to_owned(),

@@ -6,11 +6,11 @@ use nexus_tests::api::{call, codex, refused, texts};
 use nexus_tests::process::text;
 use serde_json::json;
 
-use crate::node::{Node, three_voters};
+use crate::node::{Node, three_colleagues};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn agents_with_one_name_are_told_apart_by_machine() {
-    let [desk, lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    let [desk, lap, _mini] = three_colleagues(["desk", "lap", "mini"]).await;
     start(&desk, "a").await;
     wait_for_field(&[&desk, &lap], "a", "name", "claude@app").await;
     let introduction = hook(&lap, "b", "SessionStart", json!({"source": "startup"})).await;

@@ -11,6 +11,7 @@ mod bad_input;
 mod bus;
 mod catching_up;
 mod chinese_pages;
+mod colleagues;
 mod consent;
 mod contract;
 mod daily_budget;

@@ -49,6 +49,15 @@ impl Node {
         Self::start(name, &Setup::default().settings, Some((&inviter.running, role))).await
     }
 
+    async fn join_as_colleague(name: &str, inviter: &Self, role: Role) -> Self {
+        let start = async |data: &Path, home: &Path| {
+            let started =
+                InMemoryNode::start_as_colleague(name, data, home, (&inviter.running, role));
+            Box::pin(started).await.unwrap_or_else(|error| panic!("{name} cannot start: {error:#}"))
+        };
+        Self::start_with(name, &Setup::default().settings, start).await
+    }
+
     async fn start(name: &str, settings: &Value, invite: Option<(&InMemoryNode, Role)>) -> Self {
         let start = async |data: &Path, home: &Path| {
             let started = Box::pin(InMemoryNode::start(name, data, home, invite)).await;
@@ -175,11 +184,20 @@ impl Deref for Node {
     }
 }
 
-/// Starts three voters. The first one leads.
+/// Starts three voters of one owner, who has granted nothing. The first one leads.
 pub(crate) async fn three_voters([first, second, third]: [&str; 3]) -> [Node; 3] {
     let first = Node::bootstrap(first).await;
     let second = Node::join(second, &first, Role::Voter).await;
     let third = Node::join(third, &first, Role::Voter).await;
+    wait_until_settled(&[&first, &second, &third], 3).await;
+    [first, second, third]
+}
+
+/// Starts three voters, each with an owner of its own. The first one leads.
+pub(crate) async fn three_colleagues([first, second, third]: [&str; 3]) -> [Node; 3] {
+    let first = Node::bootstrap(first).await;
+    let second = Node::join_as_colleague(second, &first, Role::Voter).await;
+    let third = Node::join_as_colleague(third, &first, Role::Voter).await;
     wait_until_settled(&[&first, &second, &third], 3).await;
     [first, second, third]
 }
@@ -198,14 +216,15 @@ pub(crate) async fn converge(nodes: &[&Node], limit: Duration) -> String {
     api::converge(&endpoints, limit).await
 }
 
-/// Waits until each node's state has the newest version, all members with their addresses, and this
-/// many voters and signers.
+/// Waits until each node's state has the newest version, all members with their addresses and
+/// owners, and this many voters and signers.
 async fn wait_until_settled(nodes: &[&Node], voter_count: usize) {
     for node in nodes {
         wait::until(&format!("a settled cluster on {}", node.name()), TIMEOUT, async || {
             let seen = node.running.cluster().read_local(|view| {
                 let members = cluster::members(view)?;
-                let started = members.iter().filter(|it| !it.addresses.is_empty()).count();
+                let owned = members.iter().filter(|it| it.owner.is_some());
+                let started = owned.filter(|it| !it.addresses.is_empty()).count();
                 let voters = cluster::voters(view)?.len();
                 let signers = cluster::signers(view)?.holders.len();
                 Ok((started, voters, signers))

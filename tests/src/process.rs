@@ -149,12 +149,39 @@ impl Node {
     /// # Panics
     /// When it does not become ready.
     pub async fn join_via(&mut self, inviter: &Node, role: &[&str]) {
-        self.join_as_colleague(inviter, role).await;
-        if let Some((own, wanted)) = self.owner().zip(inviter.owner())
-            && own != wanted
-        {
-            drop(self.nexus(&["node", "owner", &wanted]).await.success());
+        // An invite for an own machine shares the owner. Only a join with `--mine` grants anything.
+        let can_share = !inviter.setup.is_old_release && !role.contains(&"--mine");
+        if can_share && matches!(role, ["--voter" | "--learner"]) {
+            let invite = inviter.invite(&[role, &["--mine"]].concat()).await;
+            self.start_with_invite(&invite, false).await;
+        } else if can_share && role.is_empty() && inviter.setup.namespace.is_none() {
+            // The command would choose the role voter.
+            let invite = inviter.http().post("/api/invites", &json!({"mine": true})).await;
+            self.start_with_invite(&invite.expect("an invite is created"), false).await;
+        } else {
+            self.join_as_colleague(inviter, role).await;
         }
+        Box::pin(self.share_owner_of(inviter)).await;
+    }
+
+    /// Gives this machine the owner of another one, unless it has that owner.
+    ///
+    /// # Panics
+    /// If the other machine cannot confirm it.
+    pub async fn share_owner_of(&self, other: &Node) {
+        let Some((own, wanted)) = self.owner().zip(other.owner()) else { return };
+        // An earlier release needs no confirmation.
+        if own == wanted || self.nexus(&["node", "owner", &wanted]).await.status.success() {
+            return;
+        }
+
+        let name = text(&self.status().await["node"]);
+        drop(other.nexus(&["node", "owner", &wanted, "--on", &name]).await.success());
+        wait::until("the shared owner", TIMEOUT, async || {
+            let owner = self.owner().unwrap_or_default();
+            if owner == wanted { Ok(()) } else { Err(owner) }
+        })
+        .await;
     }
 
     /// Returns the name of the machine's owner, once its cluster records one.
@@ -169,8 +196,12 @@ impl Node {
     /// If the node does not become ready.
     pub async fn join_as_colleague(&mut self, inviter: &Node, role: &[&str]) {
         let invite = inviter.invite(role).await;
+        self.start_with_invite(&invite, invite["mine"] == true).await;
+    }
+
+    async fn start_with_invite(&mut self, invite: &Value, accepts_grants: bool) {
         let mut arguments = vec!["--join".to_owned(), text(&invite["code"])];
-        if invite["mine"] == true {
+        if accepts_grants {
             arguments.push("--mine".to_owned());
         }
         for address in invite["addresses"].as_array().into_iter().flatten() {

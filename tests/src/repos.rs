@@ -117,13 +117,16 @@ impl TeamSetup {
         team
     }
 
-    /// Starts the machines of two owners, and a temporary third one. No owner has given consent.
+    /// Starts the machines of anna and bert, and cleo's temporary one. Nobody has given consent.
     pub async fn start_colleagues(self) -> Team {
         let [mut desk, mut lap, mut temporary] = self.create_nodes();
         desk.start(&[]).await;
-        lap.join_via(&desk, &["--learner"]).await;
-        temporary.join_via(&desk, &["--reusable", "--for", "1d"]).await;
-        self.into_team([desk, lap, temporary])
+        lap.join_as_colleague(&desk, &["--learner"]).await;
+        temporary.join_as_colleague(&desk, &["--reusable", "--for", "1d"]).await;
+        let mut team = self.into_team([desk, lap, temporary]);
+        team.machines[1].person = "bert";
+        team.machines[2].person = "cleo";
+        team
     }
 
     /// Starts the desk and the lap of one owner, joined with `--mine`, and a colleague's machine.
@@ -132,7 +135,9 @@ impl TeamSetup {
         desk.start(&[]).await;
         lap.join_via(&desk, &["--learner", "--mine"]).await;
         colleague.join_as_colleague(&desk, &["--learner"]).await;
-        self.into_team([desk, lap, colleague])
+        let mut team = self.into_team([desk, lap, colleague]);
+        team.machines[2].person = "bert";
+        team
     }
 
     /// Starts only the desk, which votes, and the lap. They trust each other.

@@ -34,8 +34,8 @@ pub struct InMemoryNode {
 impl InMemoryNode {
     /// Starts a node with the settings in `data`, and with coding agents only from `home`.
     ///
-    /// With an invite, the node joins the inviting node's cluster in that role. Otherwise it
-    /// creates a cluster on a network of its own.
+    /// With an invite, the node joins the inviting node's cluster in that role, with the same
+    /// owner. Otherwise it creates a cluster on a network of its own.
     ///
     /// # Errors
     /// If the settings are invalid, or the node cannot join or start.
@@ -45,7 +45,21 @@ impl InMemoryNode {
         home: &Path,
         invite: Option<(&Self, Role)>,
     ) -> anyhow::Result<Self> {
-        let (app, net) = Box::pin(Self::assemble(name, data, home, invite)).await?;
+        let (app, net) = Box::pin(Self::assemble(name, data, home, invite, true)).await?;
+        Ok(Self { running: app.spawn()?, net })
+    }
+
+    /// Like [`Self::start`] with an invite, for another person's machine.
+    ///
+    /// # Errors
+    /// If the settings are invalid, or the node cannot join or start.
+    pub async fn start_as_colleague(
+        name: &str,
+        data: &Path,
+        home: &Path,
+        invite: (&Self, Role),
+    ) -> anyhow::Result<Self> {
+        let (app, net) = Box::pin(Self::assemble(name, data, home, Some(invite), false)).await?;
         Ok(Self { running: app.spawn()?, net })
     }
 
@@ -55,7 +69,7 @@ impl InMemoryNode {
     /// # Errors
     /// If the settings are invalid, or the node cannot start.
     pub async fn start_without_jobs(name: &str, data: &Path, home: &Path) -> anyhow::Result<Self> {
-        let (app, net) = Box::pin(Self::assemble(name, data, home, None)).await?;
+        let (app, net) = Box::pin(Self::assemble(name, data, home, None, true)).await?;
         Arc::clone(&app.shared.node).first_read(app.jobs.token()).await;
         Ok(Self { running: app.serve()?, net })
     }
@@ -65,6 +79,7 @@ impl InMemoryNode {
         data: &Path,
         home: &Path,
         invite: Option<(&Self, Role)>,
+        is_own: bool,
     ) -> anyhow::Result<(App, MemoryNet)> {
         let (prepared, lock) = Prepared::new(load_config(name, data, home)?).await?;
         let Prepared { config, clock, jobs, .. } = &prepared;
@@ -72,7 +87,11 @@ impl InMemoryNode {
         let raft = raft_config(config, clock, jobs);
         let net = match invite {
             Some((inviter, role)) => {
-                inviter.cluster().admit_in_memory(&raft, role).await?;
+                if is_own {
+                    inviter.cluster().admit_own_in_memory(&raft, role).await?;
+                } else {
+                    inviter.cluster().admit_in_memory(&raft, role).await?;
+                }
                 inviter.net.clone()
             }
             None => MemoryNet::new(1),

@@ -36,7 +36,9 @@ pub async fn start(up: &Program, root: &Path, count: usize) -> anyhow::Result<Ve
     let mut members = vec![member(up, root.join("one"), &port).await?];
     for number in 1..count {
         let Some(first) = members.first() else { break };
-        let mut arguments = join_arguments(&first.caller, false).await?;
+        let mut arguments = join_arguments(&first.caller, true).await?;
+        // A benchmark's callers use several machines, which needs one owner, but no grants.
+        arguments.retain(|argument| argument != "--mine");
         arguments.extend(port.clone());
         members.push(member(up, root.join(format!("more-{number}")), &arguments).await?);
     }

@@ -13,7 +13,7 @@ use crate::command::{self, Output};
 use crate::process::{Node, TIMEOUT};
 use crate::wait;
 
-/// The person who types the commands.
+/// The person who types the commands, except on a colleague's machine.
 const PERSON: &str = "anna";
 
 /// A node, and the home of its owner.
@@ -21,6 +21,8 @@ const PERSON: &str = "anna";
 pub struct Machine {
     /// The node.
     pub node: Node,
+    /// The name under which commands act. It can be used on one owner's machines only.
+    pub person: &'static str,
     home: PathBuf,
     /// While the machine is frozen, the descendants of the node that the freeze has stopped.
     frozen: Option<Vec<u32>>,
@@ -28,7 +30,7 @@ pub struct Machine {
 
 impl Machine {
     pub(super) fn new(node: Node, homes: &Path) -> Self {
-        Self { home: homes.join(node.name()), node, frozen: None }
+        Self { home: homes.join(node.name()), node, person: PERSON, frozen: None }
     }
 
     /// Returns the machine's name.
@@ -68,7 +70,7 @@ impl Machine {
     /// Returns a `nexus` command that a person types in the home, without running it.
     pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = self.node.command(arguments);
-        command.args(["--as", PERSON]).current_dir(&self.home).envs(variables(&self.home));
+        command.args(["--as", self.person]).current_dir(&self.home).envs(variables(&self.home));
         command
     }
 

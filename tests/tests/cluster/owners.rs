@@ -56,10 +56,20 @@ async fn mine_carries_the_person_and_any_other_invite_makes_another() {
     // One command corrects an owner, and the former one keeps their messages.
     drop(desk.nexus(&["send", "ann-lap", "for the second ann"]).await.success());
     let refused = desk.nexus(&["node", "owner", "ann", "--on", "lap"]).await;
-    assert!(refused.stderr.contains("lap does not trust this machine"), "{refused}");
+    assert!(refused.stderr.contains("lap is not yours, and has not agreed"), "{refused}");
+    let refused = lap.nexus(&["inbox", "--as", "ann"]).await;
+    assert!(refused.stderr.contains("ann does not own this machine"), "{refused}");
     drop(lap.nexus(&["node", "owner", "Annika"]).await.success());
     assert!(lap.inbox(&[]).await.contains("No new messages for annika"));
     assert!(lap.inbox(&["--as", "ann-lap"]).await.contains("for the second ann"));
+
+    // A taken name needs both machines.
+    let asked = lap.nexus(&["node", "owner", "ann"]).await;
+    assert!(asked.code() == 1 && asked.stderr.contains("the name ann is taken"), "{asked}");
+    assert_eq!(desk.owners().await, ["ann", "ann", "annika"]);
+    assert!(desk.inbox(&[]).await.contains("lap asks to act as ann"));
+    drop(desk.nexus(&["node", "owner", "ann", "--on", "lap"]).await.success());
+    assert_eq!(desk.owners().await, ["ann", "ann", "ann"]);
 
     work.node.terminate().await;
     work.node.start(&[]).await;
@@ -105,9 +115,15 @@ async fn colleagues_machine_is_removed_only_as_lost_and_owners_are_told() {
     assert_eq!(desk.owners().await, ["ann", "ben", "eve"]);
 
     drop(mini.nexus(&lost).await.success());
-    for person in ["ann", "ben"] {
-        let inbox = desk.inbox(&["--as", person]).await;
-        assert!(inbox.contains("mini removed lap from the cluster"), "{inbox}");
+    assert!(desk.inbox(&[]).await.contains("mini removed lap from the cluster"));
+
+    // The remover does not get the name, and Ben gets it back once everybody has confirmed.
+    assert_eq!(mini.nexus(&["node", "owner", "ben"]).await.code(), 1);
+    let new = Account::start("new", "ben", Some((&desk, &["--learner"]))).await;
+    assert_eq!(new.nexus(&["node", "owner", "ben"]).await.code(), 1);
+    for (confirmer, owner) in [(&mini, "ben-new"), (&desk, "ben")] {
+        drop(confirmer.nexus(&["node", "owner", "ben", "--on", "new"]).await.success());
+        assert_eq!(confirmer.owners().await, ["ann", "eve", owner]);
     }
 }
 

@@ -139,7 +139,9 @@ async fn reinstalled_machine_replaces_its_old_entry() {
     assert!(refused.stderr.contains("desk is online"), "{refused}");
     let refused = lap.nexus(&["node", "replace", "lap"]).await;
     assert!(refused.code() != 0 && refused.stderr.contains("add --lost"), "{refused}");
-    drop(lap.nexus(&["node", "replace", "lap", "--lost"]).await.success());
+    let replaced = lap.nexus(&["node", "replace", "lap", "--lost"]).await.success();
+    assert!(replaced.stdout.contains("Its owner is unchanged"), "{replaced}");
+    drop(desk.nexus(&["node", "owner", "bea", "--on", "lap"]).await.success());
 
     let owners = desk.nexus(&["node", "owner", "--json"]).await.success().json();
     assert_eq!(
