@@ -12,7 +12,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::node::{Node, three_voters};
+use crate::node::{Node, three_colleagues};
 use crate::task_pages::sign_in;
 
 /// Three machines of different owners. The desk and the lap keep a copy of `shop`.
@@ -25,7 +25,7 @@ struct Colleagues {
 
 impl Colleagues {
     async fn new() -> Self {
-        let [desk, lap, third] = Box::pin(three_voters(["desk", "lap", "third"])).await;
+        let [desk, lap, third] = Box::pin(three_colleagues(["desk", "lap", "third"])).await;
         let folder = tempfile::tempdir_in(command::scratch()).unwrap();
         let team = Self { desk, lap, third, folder };
         repository(&team.clone_of(&team.desk)).await;
@@ -42,7 +42,7 @@ impl Colleagues {
 
     /// Adds the repository with these settings, and returns its description.
     async fn add(&self, node: &Node, mut body: Value) -> Result<Value, CallError> {
-        body["by"] = json!("person:pat");
+        body["by"] = json!(if node.name() == "desk" { "person:pat" } else { "person:lee" });
         body["folder"] = json!(self.clone_of(node));
         body["maxAgents"] = json!(0);
         body["environment"] = json!({"sandbox": false});
@@ -52,6 +52,12 @@ impl Colleagues {
     async fn shop(&self) -> Value {
         self.lap.http().get("/api/repos").await.unwrap()["repositories"][0].take()
     }
+}
+
+async fn owner_of(node: &Node) -> String {
+    let cluster = node.http().get("/api/cluster").await.unwrap();
+    let members = cluster["members"].as_array().unwrap();
+    text(&members.iter().find(|it| it["name"] == node.name()).unwrap()["owner"])
 }
 
 async fn list(node: &Node) -> Value {
@@ -97,20 +103,24 @@ async fn answer_counts_only_for_the_shown_change_and_on_the_asked_machine() {
 async fn inbox_shows_the_exact_change_and_always_ends_the_requests() {
     let team = Box::pin(Colleagues::new()).await;
     let lee = sign_in(&team.lap, "lee").await;
+    let owner = owner_of(&team.desk).await;
     let setup = "true '<b>\u{200b}'";
     for (action, in_force) in [("decline", Value::Null), ("always", json!(setup))] {
         team.add(&team.desk, json!({"setup": setup, "approvers": ["pat@desk"]})).await.unwrap();
         let id = text(&list(&team.lap).await["requests"][0]["id"]);
         let page = lee.get("/").await.1;
-        assert!(page.contains("&lt;b&gt;\\u{200b}") && page.contains("Always for desk"), "{page}");
+        assert!(page.contains("&lt;b&gt;\\u{200b}"), "{page}");
+        assert!(page.contains(&format!("Always for {owner}")), "{page}");
         let chinese = lee.request(Method::GET, "/").header("accept-language", "zh").send().await;
-        assert!(chinese.unwrap().text().await.unwrap().contains("始终同意 desk"));
+        assert!(chinese.unwrap().text().await.unwrap().contains(&format!("始终同意 {owner}")));
         assert!(lee.get("/repositories").await.1.contains("wait for consent on lap"));
         assert_eq!(lee.post("/", &format!("do=consent_{action}&consent={id}")).await.0, 303);
         assert_eq!(team.shop().await["setup"], in_force);
     }
     let added = team.add(&team.desk, json!({"approvers": ["Pat@desk", "lee@lap"]})).await;
     assert_eq!(added.unwrap()["approvers"], json!(["lee@lap", "pat@desk"]));
+    let plain = team.add(&team.desk, json!({"approvers": [owner]})).await;
+    assert_eq!(plain.unwrap()["approvers"], json!([owner]));
     let unknown = team.add(&team.desk, json!({"approvers": ["pat@sofa"]})).await;
     assert_eq!(unknown.unwrap_err().code(), "not_found");
     team.add(&team.desk, json!({"approvers": [""]})).await.unwrap();
@@ -143,6 +153,7 @@ async fn request_is_notified_without_its_command() {
     team.lap.http().post("/api/notifications", &target).await.unwrap();
     team.add(&team.desk, json!({"setup": "true private"})).await.unwrap();
     let sent = webhook.wait_for(1).await[0].json();
-    assert_eq!([&sent["kind"], &sent["from"], &sent["text"]], ["consent", "desk", "shop"]);
+    let owner = owner_of(&team.desk).await;
+    assert_eq!([&sent["kind"], &sent["from"], &sent["text"]], ["consent", owner.as_str(), "shop"]);
     assert!(!sent.to_string().contains("private"), "{sent}");
 }

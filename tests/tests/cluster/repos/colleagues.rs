@@ -38,8 +38,7 @@ async fn origin_tip(team: &Team) -> String {
     team.machines[LAP].git_in(&team.origin(), &["rev-parse", "main"]).await
 }
 
-/// Returns a machine's owner, for `--approver`.
-async fn approver_on(machine: &Machine) -> String {
+async fn owner_of(machine: &Machine) -> String {
     let status = machine.node.http().get("/api/cluster").await.unwrap();
     let members = status["members"].as_array().unwrap();
     text(&members.iter().find(|it| it["name"] == machine.name()).unwrap()["owner"])
@@ -67,7 +66,7 @@ async fn colleagues_get_from_an_invite_to_a_merged_task_with_two_decisions() {
     owner.node.wait_for_consent_request("task").await;
     assert!(team.agent.turns(&task).is_empty());
     let asked = owner.node.consent_requests().await.remove(0);
-    assert_eq!(asked["people"][0], approver_on(author).await);
+    assert_eq!(asked["people"][0], owner_of(author).await);
     answer(owner, "task", "it works", &["consent"]).await;
 
     team.wait_for_stage(&task, "review").await;
@@ -137,7 +136,7 @@ async fn colleagues_task_and_push_ask_until_trusted_and_again_after_deny() {
     team.wait_for_stage(&task, "review").await;
     assert_has(&desk.try_nexus(&["task", "approve", &task]).await.stderr, "repository's approvers");
     // As its approver, the desk may approve without a clone, from which it would push by itself.
-    lap.add_repository(&["--approver", "anna@desk", "--approver", &approver_on(lap).await]).await;
+    lap.add_repository(&["--approver", "anna@desk", "--approver", "bert@lap"]).await;
     team.approve(&task).await;
     lap.node.wait_for_consent_request("push").await;
     assert_eq!(origin_tip(&team).await, before);

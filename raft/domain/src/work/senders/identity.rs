@@ -83,7 +83,9 @@ fn named_person(command: &Command) -> Option<String> {
         NotificationCommand::Seen { person, .. } | NotificationCommand::Visit { person, .. },
     )
     | Command::Consent(
-        ConsentCommand::Trust { by: person, .. } | ConsentCommand::Answer { by: person, .. },
+        ConsentCommand::Trust { by: person, .. }
+        | ConsentCommand::TrustPerson { by: person, .. }
+        | ConsentCommand::Answer { by: person, .. },
     )) = command
     else {
         return None;
