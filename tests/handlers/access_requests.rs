@@ -3,7 +3,7 @@
 use nexus_contract::rights::{PATH_ACCESS, PATH_GRANTS, PATH_RIGHTS};
 use serde_json::{Value, json};
 
-use crate::node::{Node, three_voters};
+use crate::node::{Node, three_colleagues};
 use crate::task_pages::sign_in;
 
 async fn grant(node: &Node, body: Value) {
@@ -18,7 +18,7 @@ async fn grant_of(node: &Node, who: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn answer_keeps_the_deadline_of_a_temporary_grant() {
-    let [desk, _lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    let [desk, _lap, _mini] = three_colleagues(["desk", "lap", "mini"]).await;
     grant(&desk, json!({"who": "lap", "rights": ["read"], "seconds": 1_800})).await;
     let until = grant_of(&desk, "lap").await["until"].take();
     assert!(until.is_string(), "{until}");
@@ -35,7 +35,7 @@ async fn answer_keeps_the_deadline_of_a_temporary_grant() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn temporary_grant_names_the_permanent_one_that_returns() {
-    let [desk, _lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    let [desk, _lap, _mini] = three_colleagues(["desk", "lap", "mini"]).await;
     grant(&desk, json!({"who": "lap", "rights": ["send"]})).await;
     assert!(grant_of(&desk, "lap").await["afterwards"].is_null());
     for who in ["lap", "mini"] {
@@ -49,7 +49,7 @@ async fn temporary_grant_names_the_permanent_one_that_returns() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn answer_that_would_change_another_grant_or_a_denial_is_refused() {
-    let [desk, _lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    let [desk, _lap, _mini] = three_colleagues(["desk", "lap", "mini"]).await;
     let session = sign_in(&desk, "anna").await;
     let send = json!({"who": "lap", "rights": ["send"], "seconds": 3_600});
     for (earlier, why) in [
@@ -77,7 +77,7 @@ async fn answer_that_would_change_another_grant_or_a_denial_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn remote_answer_keeps_the_permanent_grant() {
-    let [desk, lap, mini] = three_voters(["desk", "lap", "mini"]).await;
+    let [desk, lap, mini] = three_colleagues(["desk", "lap", "mini"]).await;
     grant(&desk, json!({"who": "mini", "rights": ["approve"]})).await;
     grant(&desk, json!({"who": "lap", "rights": ["read"]})).await;
     let prompt = json!({"agent": "claude", "text": "x", "device": "desk", "by": "person:ben"});
@@ -93,7 +93,7 @@ async fn remote_answer_keeps_the_permanent_grant() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn second_grant_keeps_the_folder_and_the_expiry_until_a_denial() {
-    let [desk, _lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    let [desk, _lap, _mini] = three_colleagues(["desk", "lap", "mini"]).await;
     let folder = tempfile::tempdir().unwrap();
     let folders = json!([folder.path().canonicalize().unwrap()]);
     let limited = json!({"who": "lap", "rights": ["read"], "folders": folders, "seconds": 1_800});
@@ -120,7 +120,7 @@ async fn second_grant_keeps_the_folder_and_the_expiry_until_a_denial() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn permission_that_a_second_grant_drops_does_not_return_at_the_expiry() {
-    let [desk, _lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    let [desk, _lap, _mini] = three_colleagues(["desk", "lap", "mini"]).await;
     grant(&desk, json!({"who": "lap", "rights": ["read", "send"]})).await;
     grant(&desk, json!({"who": "lap", "rights": ["steer"], "seconds": 1_800})).await;
     grant(&desk, json!({"who": "lap", "rights": ["read", "stop"]})).await;

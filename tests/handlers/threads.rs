@@ -8,7 +8,7 @@ use nexus_tests::process::{TIMEOUT, text};
 use reqwest::Method;
 use serde_json::json;
 
-use crate::node::{Node, three_voters};
+use crate::node::{Node, three_colleagues};
 use crate::task_pages::sign_in;
 
 const THREAD: &str = "/chat/threads/codex:a?with=codex:b";
@@ -20,7 +20,7 @@ async fn send(node: &Node, by: &Caller, to: &str, words: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn thread_needs_permission_to_read_one_of_its_agents() {
-    let [desk, lap, guest] = three_voters(["desk", "lap", "guest"]).await;
+    let [desk, lap, guest] = three_colleagues(["desk", "lap", "guest"]).await;
     register(&lap, &codex("b"), "b").await;
     send(&desk, &codex("a"), "b", "zeppelin").await;
     for node in [&desk, &lap] {
