@@ -10,8 +10,8 @@
 //! **Start** (`App::build`, `App::spawn`): folder → lock → token → HTTP port bound → discovery
 //! (silent) → entry (`app/entry.rs`) → log and state: format, self-test of the pre-vote, boot
 //! number raised and synced, QUIC bound, Raft started, QUIC served (`raft/src/cluster.rs`
-//! `Cluster::open`) → the node's name, or the new one that the user gave → HTTP served →
-//! `endpoint.json` → ready line.
+//! `Cluster::open`) → the node's name, or the new one that the user gave → the owner's key
+//! (5 s) → HTTP served → `endpoint.json` → ready line.
 //!
 //! **Stop** (`Running::stop`): agents of tasks suspended, tasks checkpointed (5 s) → new calls get
 //! `stopping` → running calls end (11 s) → runs ended → goodbye on the LAN (1 s) → leadership
@@ -49,7 +49,7 @@ use nexus_node_admin::upgrade::BinaryServer;
 use nexus_node_cli::out::Out;
 use nexus_node_config::folder::Lock;
 use nexus_node_config::{Config, FolderError, SettingsError, VERSION};
-use nexus_node_core::{Context, owner, posting};
+use nexus_node_core::{Context, keys, owner, posting};
 use nexus_node_http::node::{self, Node};
 use nexus_node_http::socket::HttpListener;
 use nexus_node_http::third_party::bus::BusPort;
@@ -182,6 +182,7 @@ impl Prepared {
         let lan = Arc::new(Lan::new(&config, cluster.clone(), discovery));
         let name = lan.rename(name).await;
         let context = Context::new(cluster, Arc::clone(&clock), jobs.clone(), &config);
+        keys::prepare(&context).await;
         let is_new_member = context.cluster.boot() == 1;
         let node = Node::new(context, &config, (name, lan), metrics, stop);
         let binaries = BinaryServer::new(jobs.clone());
@@ -274,6 +275,7 @@ impl App {
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
         jobs.spawn("name", Arc::clone(node).sync_name(jobs.token()));
         jobs.spawn("owner", owner::follow(node.context.clone(), jobs.token()));
+        jobs.spawn("keys", keys::follow(node.context.clone(), jobs.token()));
         jobs.spawn("first read", Arc::clone(node).first_read(jobs.token()));
         let files = config.invite_files.clone();
         jobs.spawn("invite files", invite_files::write(Arc::clone(node), files, jobs.token()));

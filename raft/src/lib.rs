@@ -69,7 +69,7 @@ pub use recovery::rebuild::{
     ATTACHMENTS_FOLDER, FolderSummary, RebuildError, RebuildTarget, Rebuilt, Recovered, Restored,
     Unconfirmed, install_rebuilt, recover, restore, summarize_folder,
 };
-pub use recovery::unpack::{attachment_names, open_backup, remove_attachments};
+pub use recovery::unpack::{attachment_names, keys_in_backup, open_backup, remove_attachments};
 pub use start::open::{Config, Folder, OpenError, Start, abandon_join, inspect, move_pending_join};
 pub use store::StoreError;
 pub use store::database_guard::wait_until_closed;

@@ -5,16 +5,21 @@ use std::path::Path;
 use nexus_rt::state_file::damaged_in;
 
 /// The folders that hold state files, relative to the data folder.
-const FOLDERS: [&str; 5] = ["", "coding", "coding/copies", "local", "local/outbox"];
+const FOLDERS: [&str; 6] = ["", "coding", "coding/copies", "keys", "local", "local/outbox"];
 
 /// The consequence of losing a file, by the start of its name, if the user has to act.
-const CONSEQUENCES: [(&str, &str); 7] = [
+const CONSEQUENCES: [(&str, &str); 8] = [
     ("own-machines.json", "machines that join with --mine elsewhere get no permission here"),
     ("lent.json", "any grant that it may have limited was revoked: check `nexus agents`"),
     ("endpoints.json", "the models and API keys in it are not in use: add them again"),
     ("copies.json", "session copies are no longer updated: set them up again"),
     ("browsers.json", "browsers have to sign in again"),
     ("notifications.json", "notification commands have to be added again"),
+    (
+        "secret-keys.json",
+        "if earlier direct messages stay unreadable, run `nexus restore FILE --keys-only` with a \
+         backup",
+    ),
     ("arrivals.json", "sessions that were moved here may show their previous folder"),
 ];
 

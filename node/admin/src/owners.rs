@@ -6,7 +6,7 @@ use nexus_contract::{ApiError, CallerId as _, ErrorCode};
 use nexus_domain::cluster::{self, Member};
 use nexus_domain::{membership, ownership};
 use nexus_node_config::value;
-use nexus_node_core::{Context, errors, owner};
+use nexus_node_core::{Context, errors, keys, owner};
 use nexus_rt::boxed;
 
 use crate::members;
@@ -41,6 +41,8 @@ pub(crate) async fn request(
     person: &str,
 ) -> Result<Option<String>, ApiError> {
     owner::set(context, member.id, format!("{PERSON}{person}")).await?;
+    // A new owner needs a key before their first direct message.
+    keys::wait(context).await;
     let read = context.cluster.read_local(|view| {
         let name = cluster::member(view, member.id)?.map(|member| member.name);
         Ok((name, membership::missing_confirmations(view, member.id)?))

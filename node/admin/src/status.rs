@@ -116,6 +116,7 @@ pub async fn view(context: &Context) -> ClusterView {
         )
     }));
     view.outage = health::outage(&view, outbox.is_on());
+    view.warnings.extend(nexus_node_core::keys::warning(context));
     view.warnings.extend(damaged_files::warnings(&context.data));
     view
 }

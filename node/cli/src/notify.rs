@@ -25,8 +25,8 @@ Examples:
   nexus notify desktop off";
 
 const ADD_HELP: &str = "\
-A webhook is stored on every machine, and works while this one is offline. For
-ntfy with an access token, use https://:TOKEN@HOST/TOPIC.
+Only your own machines can read a webhook's URL, and any of them sends to it.
+For ntfy with an access token, use https://:TOKEN@HOST/TOPIC.
 
 A command is stored and run only on this machine, by sh in the folder /, for at
 most 10 seconds. It gets JSON on standard input, and the variables

@@ -1,7 +1,7 @@
 //! This machine's secret keys, and the encryption of texts with them.
 //!
-//! A text is a NaCl `crypto_box` between the keys of two people, so one ciphertext opens for both.
-//! A secret travels to another machine as a sealed box (`crypto_box_seal`).
+//! A text is a `crypto_box` (as in libsodium) between the keys of two people, so one ciphertext
+//! opens for both. A secret travels to another machine as a sealed box (`crypto_box_seal`).
 
 mod file;
 #[cfg(test)]
@@ -12,19 +12,20 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use crypto_box::aead::{Aead as _, OsRng};
-use crypto_box::{Nonce, SalsaBox, SecretKey};
+use crypto_box::SecretKey;
+use crypto_box::aead::OsRng;
+use nexus_domain::command::keys::KeyCopy;
 use nexus_domain::sealed::{PublicKey, Sealed, Unseal};
 use nexus_domain::{Direction, Fault, KeyRange, Read, Rows};
+use nexus_node_config::folder::KEYS_FOLDER;
+use nexus_raft::transport::shared_key::SharedKey;
 use nexus_rt::lock;
 use nexus_rt::state_file::StateFile;
 
-use file::Secrets;
+use file::{Secrets, public_key};
 
-/// The name of the key file in the data folder, and of its attachment to a backup.
-pub const FILE: &str = "message-keys.json";
-/// The length of the nonce at the start of a sealed text.
-const NONCE_BYTES: usize = 24;
+/// The name of the key file in its folder.
+const FILE: &str = "secret-keys.json";
 /// The number of cached shared keys. A full cache is emptied.
 const SHARED_KEYS_MAX: usize = 4_096;
 
@@ -34,7 +35,7 @@ pub struct Keyring {
     file: Mutex<StateFile>,
     secrets: Mutex<Arc<Secrets>>,
     /// The shared key of each pair, which saves a curve operation for each text.
-    shared: Mutex<BTreeMap<(PublicKey, PublicKey), Arc<SalsaBox>>>,
+    shared: Mutex<BTreeMap<(PublicKey, PublicKey), Arc<SharedKey>>>,
 }
 
 impl std::fmt::Debug for Keyring {
@@ -44,8 +45,14 @@ impl std::fmt::Debug for Keyring {
 }
 
 impl Keyring {
-    /// Loads the key file of a folder. A damaged file is set aside, and the keyring is then empty.
-    pub fn load(folder: &Path) -> Self {
+    /// Loads the key file of a data folder. A damaged one is set aside, and the keyring is empty.
+    pub fn load(data: &Path) -> Self {
+        // A sandbox may hide only the entries that the data folder has when a run starts. So the
+        // file, which is replaced later, is in a folder that exists from the node's start.
+        let folder = data.join(KEYS_FOLDER);
+        if let Err(error) = nexus_rt::platform::create_private_folder(&folder) {
+            tracing::warn!(%error, "{} cannot be created", folder.display());
+        }
         let file = StateFile::new(folder.join(FILE));
         let secrets = Arc::new(file.load(Secrets::parse).unwrap_or_default());
         Self { file: Mutex::new(file), secrets: Mutex::new(secrets), shared: Mutex::default() }
@@ -58,17 +65,14 @@ impl Keyring {
 
     /// Encrypts a text between two keys; `None` without either secret.
     pub fn seal(&self, from: &PublicKey, to: &PublicKey, text: &str) -> Option<Sealed> {
-        let nonce: [u8; NONCE_BYTES] = nexus_rt::unique_bytes();
-        let boxed =
-            self.shared_key(from, to)?.encrypt(&Nonce::from(nonce), text.as_bytes()).ok()?;
-        Some(Sealed { from: *from, to: *to, bytes: [nonce.as_slice(), boxed.as_slice()].concat() })
+        let bytes = self.shared_key(from, to)?.encrypt(text.as_bytes())?;
+        Some(Sealed { from: *from, to: *to, bytes })
     }
 
     /// Decrypts a text; `None` without either secret, or if the text is damaged.
     pub fn open(&self, sealed: &Sealed) -> Option<String> {
-        let (nonce, boxed) = sealed.bytes.split_first_chunk::<NONCE_BYTES>()?;
         let key = self.shared_key(&sealed.from, &sealed.to)?;
-        String::from_utf8(key.decrypt(&Nonce::from(*nonce), boxed).ok()?).ok()
+        String::from_utf8(key.decrypt(&sealed.bytes)?).ok()
     }
 
     /// Returns a state whose queries decrypt with this keyring. A node's own views already do.
@@ -83,6 +87,79 @@ impl Keyring {
     pub fn create_key(&self) -> io::Result<PublicKey> {
         let secret = SecretKey::generate(&mut OsRng);
         self.change(|secrets| secrets.add(secret))
+    }
+
+    /// Returns the secrets of people for a backup. The machine's own is left out, because it would
+    /// also open later keys.
+    pub fn export(&self) -> Vec<u8> {
+        Secrets { machine: None, people: self.secrets().people.clone() }.to_bytes()
+    }
+
+    /// Adds the secrets of [`Self::export`] to those that this machine has.
+    ///
+    /// # Errors
+    /// If the bytes are no such export, or the key file cannot be written.
+    pub fn import(&self, exported: &[u8]) -> io::Result<()> {
+        let added = Secrets::parse(exported).map_err(io::Error::other)?;
+        self.change(|secrets| secrets.people.extend(added.people))
+    }
+
+    /// Returns the public keys of the secrets of [`Self::export`].
+    pub(crate) fn keys_in(exported: &[u8]) -> Option<Vec<PublicKey>> {
+        Some(Secrets::parse(exported).ok()?.people.into_keys().collect())
+    }
+
+    /// Returns this machine's own key.
+    pub(crate) fn machine_key(&self) -> Option<PublicKey> {
+        self.secrets().machine.as_ref().map(public_key)
+    }
+
+    /// Replaces this machine's own key. Its secret is on disk when this returns.
+    pub(crate) fn create_machine_key(&self) -> io::Result<PublicKey> {
+        let secret = SecretKey::generate(&mut OsRng);
+        self.change(|secrets| public_key(secrets.machine.insert(secret)))
+    }
+
+    /// Encrypts the secret of a person's key for another key.
+    pub(crate) fn copy(&self, key: &PublicKey, to: &PublicKey) -> io::Result<KeyCopy> {
+        let secrets = self.secrets();
+        let recipient = crypto_box::PublicKey::from_bytes(to.0);
+        let secret = secrets.people.get(key);
+        let bytes = secret.and_then(|secret| recipient.seal(&mut OsRng, &secret.to_bytes()).ok());
+        let bytes = bytes.ok_or_else(|| io::Error::other("the secret of a key is missing"))?;
+        Ok(KeyCopy { key: *key, to: *to, bytes })
+    }
+
+    /// Returns whether [`Self::receive`] has a copy to open.
+    pub(crate) fn can_learn_from(&self, copies: &[KeyCopy]) -> bool {
+        let machine = self.machine_key();
+        let is_readable = |copy: &KeyCopy| Some(copy.to) == machine || self.has(&copy.to);
+        copies.iter().any(|copy| is_readable(copy) && !self.has(&copy.key))
+    }
+
+    /// Opens the copies for this machine, and those that their secrets open in turn. Returns
+    /// whether any secret is new.
+    pub(crate) fn receive(&self, copies: &[KeyCopy]) -> io::Result<bool> {
+        let mut by_recipient = BTreeMap::<PublicKey, Vec<&KeyCopy>>::new();
+        for copy in copies {
+            by_recipient.entry(copy.to).or_default().push(copy);
+        }
+
+        self.change(|secrets| {
+            let before = secrets.people.len();
+            let mut untried: Vec<_> = secrets.people.clone().into_iter().collect();
+            untried.extend(secrets.machine.clone().map(|secret| (public_key(&secret), secret)));
+            while let Some((key, secret)) = untried.pop() {
+                for copy in by_recipient.remove(&key).unwrap_or_default() {
+                    if !secrets.people.contains_key(&copy.key)
+                        && let Some(opened) = open_copy(copy, &secret)
+                    {
+                        untried.push((secrets.add(opened.clone()), opened));
+                    }
+                }
+            }
+            secrets.people.len() > before
+        })
     }
 
     fn secrets(&self) -> Arc<Secrets> {
@@ -102,7 +179,7 @@ impl Keyring {
         Ok(result)
     }
 
-    fn shared_key(&self, from: &PublicKey, to: &PublicKey) -> Option<Arc<SalsaBox>> {
+    fn shared_key(&self, from: &PublicKey, to: &PublicKey) -> Option<Arc<SharedKey>> {
         let pair = (*from.min(to), *from.max(to));
         let cached = lock(&self.shared).get(&pair).cloned();
         if cached.is_some() {
@@ -114,7 +191,7 @@ impl Keyring {
             Some(secret) => (secret, to),
             None => (secrets.people.get(to)?, from),
         };
-        let key = Arc::new(SalsaBox::new(&crypto_box::PublicKey::from_bytes(other.0), secret));
+        let key = Arc::new(SharedKey::new(secret, other.0));
 
         let mut shared = lock(&self.shared);
         if shared.len() >= SHARED_KEYS_MAX {
@@ -123,6 +200,12 @@ impl Keyring {
         shared.insert(pair, Arc::clone(&key));
         Some(key)
     }
+}
+
+/// Decrypts a copy, if it has the secret that it claims to have.
+fn open_copy(copy: &KeyCopy, secret: &SecretKey) -> Option<SecretKey> {
+    let opened = SecretKey::from_slice(&secret.unseal(&copy.bytes).ok()?).ok()?;
+    (public_key(&opened) == copy.key).then_some(opened)
 }
 
 impl Unseal for Keyring {

@@ -3,9 +3,9 @@
 //! Start with [`Context`], which every handler receives, and [`Call`]. [`presence`] and [`outbox`]
 //! hold the local state that has not reached the log yet.
 //!
-//! Layers: owner, posting, `replica_peers` → context → `agent_tokens` → machines → hook, errors,
-//! gates, names, peer, problems, `read_revisions`, `recent_callers` → caller → presence, outbox →
-//! clients, keyring.
+//! Layers: keys → owner, posting, `replica_peers` → context → `agent_tokens` → machines → hook,
+//! errors, gates, names, peer, problems, `read_revisions`, `recent_callers` → caller → presence,
+//! outbox → clients, keyring.
 //!
 //! Shared by all layers: `Context`, `Call`.
 
@@ -17,6 +17,7 @@ pub mod errors;
 pub mod gates;
 pub mod hook;
 pub mod keyring;
+pub mod keys;
 pub mod machines;
 pub mod names;
 pub mod outbox;

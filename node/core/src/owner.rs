@@ -89,7 +89,8 @@ pub async fn follow(context: Context, token: CancellationToken) {
     token.run_until_cancelled(work).await;
 }
 
-async fn claim(context: &Context) -> Result<(), ApiError> {
+/// Records this machine's first owner, unless it has one.
+pub(crate) async fn claim(context: &Context) -> Result<(), ApiError> {
     let is_due = context.cluster.read_local(|view| {
         let member = cluster::member(view, context.cluster.node())?;
         Ok(member.is_some_and(|member| member.owner.is_none()))

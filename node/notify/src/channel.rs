@@ -132,12 +132,8 @@ impl<'a> Channel<'a> {
         let Notifier { context, agents, .. } = self.notifier;
         let mut targets = self.notifier.all_targets()?.into_iter();
         let Some(target) = targets.find(|target| target.id() == self.id) else { return Ok(None) };
-        if let Target::Webhook(webhook) = &target {
-            let own = context.cluster.node();
-            let read = context.cluster.read_local(|it| notifications::may_send(it, own, webhook));
-            if !read.map_err(errors::read_failed)? {
-                return Ok(None);
-            }
+        if matches!(&target, Target::Webhook(webhook) if !self.notifier.may_send(webhook)) {
+            return Ok(None);
         }
         let inbox = Inbox::load(context, &agents.approver, self.person, Detail::ItemsOnly).await?;
         let mut items = inbox.items();

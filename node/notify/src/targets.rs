@@ -16,7 +16,7 @@ use nexus_domain::limits::notifications::{TARGETS_MAX, TARGETS_PER_PERSON_MAX};
 use nexus_domain::{Command, NodeId, Reply, notifications};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
-use nexus_node_core::{Call, errors};
+use nexus_node_core::{Call, errors, keys};
 use nexus_node_format::time;
 use nexus_rt::boxed;
 
@@ -32,6 +32,9 @@ const CALL: &str = "notify";
 const COMMAND_BYTES_MAX: usize = 4_096;
 /// The time that a test waits for its result to be recorded.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The error of a webhook whose key is missing, or that another person's machine has added.
+const NO_SENDER: &str = "this machine cannot send to the webhook: remove it, and add it again";
 
 /// The id of a target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -123,8 +126,8 @@ impl Notifier {
             (Some(url), None) => {
                 let url = webhook::parse_url("url", &url)?;
                 let format = format.map_or_else(|| webhook::guess_format(&url), to_logged);
-                let webhook =
-                    Webhook { url: SecretUrl(url.into()), format, link, omits_text: no_text };
+                let url = SecretUrl(url.into());
+                let webhook = Webhook { url, format, link, omits_text: no_text, sealed_url: None };
                 Target::Webhook(self.add_webhook(person, webhook).await?)
             }
             (None, Some(command)) if format.is_none() => {
@@ -141,9 +144,22 @@ impl Notifier {
     async fn add_webhook(
         &self,
         person: String,
-        webhook: Webhook,
+        mut webhook: Webhook,
     ) -> Result<notifications::Target, ApiError> {
-        let reply = self.propose_as(&person, NotificationCommand::Add(webhook.clone())).await?;
+        let fresh = keys::seal_for_owner(&self.context, &webhook.url.0)?;
+        let all = self.context.read(|view| notifications::targets(view)).await?.value;
+        let known = all.into_iter().find(|it| it.person == person && it.webhook.url == webhook.url);
+
+        // The log recognises a URL that it has by the same encrypted bytes. It cannot compare them
+        // with a plain URL from an older release, so that webhook is replaced.
+        let plain = known.as_ref().filter(|it| it.webhook.sealed_url.is_none()).map(|it| it.id);
+        if let Some(target) = plain {
+            self.propose_as(&person, NotificationCommand::Remove { target }).await?;
+        }
+        webhook.sealed_url = Some(known.and_then(|it| it.webhook.sealed_url).unwrap_or(fresh));
+
+        let logged = Webhook { url: SecretUrl(String::new()), ..webhook.clone() };
+        let reply = self.propose_as(&person, NotificationCommand::Add(logged)).await?;
         let Reply::Numbered { id } = reply else { return Err(errors::unexpected_reply(CALL)) };
         let node = self.context.cluster.node();
         Ok(notifications::Target { id, person, node, webhook, last_attempt: None })
@@ -228,10 +244,18 @@ impl Notifier {
     /// Makes one attempt to send a notification.
     pub(crate) async fn send(&self, target: &Target, notice: &Notice) -> Result<(), Failure> {
         match target {
+            Target::Webhook(it) if !self.may_send(it) => Err(Failure::permanent(NO_SENDER)),
             Target::Webhook(it) => webhook::send(&self.context.jobs, &it.webhook, notice).await,
             Target::Command(it) => Box::pin(command::send(&it.command, notice)).await,
             Target::Desktop { .. } => self.connect_desktop().await?.send(notice).await,
         }
+    }
+
+    /// Returns whether this machine sends to a webhook, and can read its URL.
+    pub(crate) fn may_send(&self, target: &notifications::Target) -> bool {
+        let cluster = &self.context.cluster;
+        let read = cluster.read_local(|view| notifications::may_send(view, cluster.node(), target));
+        read.unwrap_or(false) && !target.webhook.url.0.is_empty()
     }
 
     /// Returns the style of a target's notifications.
@@ -290,17 +314,14 @@ impl Notifier {
         TargetView { id, address, machine, format, link: link.to_owned(), no_text, last_attempt }
     }
 
-    /// Returns a failure for a webhook to which no machine sends, as can happen after a restore.
+    /// Returns a failure for a webhook without a sender or its key, as after a restore.
     fn missing_sender(&self, target: &Target, machine: &str) -> Option<AttemptView> {
         let Target::Webhook(webhook) = target else { return None };
         let sender = self.context.cluster.read_local(|view| notifications::sender(view, webhook));
-        matches!(sender, Ok(None)).then(|| AttemptView {
+        (matches!(sender, Ok(None)) || webhook.webhook.url.0.is_empty()).then(|| AttemptView {
             at: time::text(self.context.clock.wall_millis()),
             machine: machine.to_owned(),
-            error: Some(format!(
-                "{machine} is offline or has left, and no online machine trusts it: add the \
-                 webhook again on your own machine"
-            )),
+            error: Some(NO_SENDER.to_owned()),
         })
     }
 

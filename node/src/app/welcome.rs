@@ -1,7 +1,7 @@
 //! Tells a machine that has just joined what its person has to know.
 
 use nexus_node_cli::out::Out;
-use nexus_node_core::owner;
+use nexus_node_core::{keys, owner};
 use nexus_node_format::offline;
 use nexus_node_http::node::Node;
 use nexus_raft::MemberState;
@@ -13,6 +13,12 @@ pub(super) async fn print(node: &Node, wanted: &str, out: &mut Out) {
         out.note(&format!(
             "You are {name} in this cluster. To change that, run `nexus machine owner NAME`."
         ));
+    }
+
+    // The inviting machine passes the key on, and may be closed as soon as the join has ended.
+    keys::wait(&node.context).await;
+    if let Some(warning) = keys::warning(&node.context) {
+        out.warning(&warning);
     }
 
     let status = node.cluster.status().await;

@@ -9,6 +9,7 @@ mod board;
 mod capacity;
 mod consent;
 mod inboxes;
+mod keys;
 mod meetings;
 mod notifications;
 mod plans;
@@ -59,6 +60,7 @@ pub fn check(state: &dyn Read) -> Result<Vec<String>, Fault> {
     chat(state, &mut found)?;
     members(state, &mut found)?;
     invites(state, &mut found)?;
+    keys::check(state, &mut found)?;
     node_records(state, &mut found)?;
     client_records(state, &mut found)?;
     events(state, &mut found)?;

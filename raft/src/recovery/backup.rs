@@ -1,7 +1,8 @@
 //! A snapshot as one file, to be kept elsewhere: a tar archive that begins with the manifest.
 //!
-//! A backup holds all user content and no keys. Restoring it creates a new cluster
-//! ([`crate::recovery::rebuild`]).
+//! A backup holds all user content, and none of the cluster's keys. Restoring it creates a new
+//! cluster ([`crate::recovery::rebuild`]). The keys that open its person's messages are in the
+//! manifest, so they stay when attachments are cut off.
 //!
 //! Content outside the state, such as git objects, follows the snapshot as *attachments*: a list of
 //! files with their checksums, and then the files. A reader that knows no attachments stops before
@@ -18,7 +19,7 @@ use tar::{EntryType, Header};
 use crate::calls::read::{Fresh, ReadError};
 use crate::core::Core;
 use crate::jobs::upkeep::SNAPSHOT_TIMEOUT;
-use crate::snapshot::manifest::{self, FileEntry, Manifest};
+use crate::snapshot::manifest::{self, FileEntry, Manifest, SecretKeys};
 use crate::snapshot::{MANIFEST, SnapshotFolder};
 use crate::store::rocks::{Direct, io_error, scan};
 use crate::wire::seal;
@@ -88,6 +89,7 @@ pub enum BackupError {
 #[derive(Debug)]
 pub struct Backup {
     snapshot: SnapshotFolder,
+    keys: Option<SecretKeys>,
     attachments: Vec<(FileEntry, File)>,
 }
 
@@ -95,8 +97,8 @@ impl Backup {
     /// Returns its size in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        let manifest = self.snapshot.manifest();
-        let state = state_bytes(length_of(&manifest.to_bytes()), manifest);
+        let manifest = self.manifest();
+        let state = state_bytes(length_of(&manifest.to_bytes()), &manifest);
         let list = self.attachment_list().map(|list| length_of(&list));
         let files = self.attachments.iter().map(|(entry, _)| entry.bytes);
         let attached = list.into_iter().chain(files).map(entry_bytes);
@@ -125,6 +127,15 @@ impl Backup {
         Ok(())
     }
 
+    /// Adds the node's secret keys, which [`crate::keys_in_backup`] returns.
+    pub fn set_keys(&mut self, keys: Vec<u8>) {
+        self.keys = Some(SecretKeys(keys));
+    }
+
+    fn manifest(&self) -> Manifest {
+        Manifest { keys: self.keys.clone(), ..self.snapshot.manifest().clone() }
+    }
+
     fn attachment_list(&self) -> Option<Vec<u8>> {
         let list: Vec<_> = self.attachments.iter().map(|(entry, _)| entry.clone()).collect();
         (!list.is_empty()).then(|| seal(&list))
@@ -135,7 +146,7 @@ impl Backup {
     /// # Errors
     /// Fails if a snapshot file cannot be read, or the writer fails.
     pub fn write(&self, to: impl Write) -> io::Result<()> {
-        let manifest = self.snapshot.manifest();
+        let manifest = self.manifest();
         let mut archive = tar::Builder::new(to);
         let description = manifest.to_bytes();
         let length = length_of(&description);
@@ -190,7 +201,8 @@ impl Core {
         let Fresh { applied, stale, .. } = self.read(|_view| Ok(())).await?;
         let snapshot = self.snapshot_from(applied).await.ok_or(BackupError::NoSnapshot)?;
         let applied = snapshot.manifest().index();
-        Ok(Fresh { value: Backup { snapshot, attachments: Vec::new() }, applied, stale })
+        let value = Backup { snapshot, keys: None, attachments: Vec::new() };
+        Ok(Fresh { value, applied, stale })
     }
 }
 

@@ -40,6 +40,20 @@ pub fn attachment_names(path: &Path) -> Result<Vec<String>, BackupError> {
     Ok(unpacking.attachment_list()?.into_iter().map(|file| file.name).collect())
 }
 
+/// Returns the secret keys in a backup file. One from an older release has none.
+///
+/// # Errors
+/// Fails if the file is not a backup, or cannot be read.
+pub fn keys_in_backup(path: &Path) -> Result<Option<Vec<u8>>, BackupError> {
+    let unusable = |source| BackupError::Io { path: path.into(), source };
+    let at_end = &Cell::new(false);
+    let mut archive = Archive::new(Source { file: File::open(path).map_err(unusable)?, at_end });
+    let entries = archive.entries().map_err(unusable)?;
+    let mut unpacking =
+        Unpacking { path, entries, at_end, read: 0, total: 0, progress: &|_, _| {} };
+    Ok(unpacking.manifest()?.keys.map(|keys| keys.0))
+}
+
 /// Cuts the attachments off a backup file, and returns its new size. The rest stays a valid backup.
 ///
 /// # Errors

@@ -29,6 +29,20 @@ pub(crate) struct Manifest {
     pub(crate) meta: WireSnapshotMeta,
     #[n(2)]
     pub(crate) files: Vec<FileEntry>,
+    /// Set only in a backup, never in a snapshot that is sent to a member.
+    #[n(3)]
+    pub(crate) keys: Option<SecretKeys>,
+}
+
+/// The secret keys in a backup, in the node's format. `Debug` hides them.
+#[derive(Clone, PartialEq, Eq, Encode, Decode)]
+#[cbor(transparent)]
+pub(crate) struct SecretKeys(#[cbor(n(0), with = "minicbor::bytes")] pub(crate) Vec<u8>);
+
+impl std::fmt::Debug for SecretKeys {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("SecretKeys(..)")
+    }
 }
 
 /// One file of a snapshot.
@@ -89,12 +103,17 @@ impl Manifest {
             files.push(FileEntry { name, bytes, sha256 });
         }
         files.sort_by(|left, right| left.name.cmp(&right.name));
-        Ok(Self { format: FORMAT, meta: meta.into(), files })
+        Ok(Self { format: FORMAT, meta: meta.into(), files, keys: None })
     }
 
     /// Returns the placeholder manifest for no snapshot.
     pub(super) fn none() -> Self {
-        Self { format: FORMAT, meta: (&SnapshotMeta::default()).into(), files: Vec::new() }
+        Self {
+            format: FORMAT,
+            meta: (&SnapshotMeta::default()).into(),
+            files: Vec::new(),
+            keys: None,
+        }
     }
 
     /// Decodes and validates the contents of a manifest's file.

@@ -18,7 +18,7 @@
 //!
 //! [`quic`] is the real transport, and `memory` an in-process network with faults for tests.
 //! [`detour`] relays around broken links in either. [`identity`] has keys, certificates and invite
-//! codes.
+//! codes, and [`shared_key`] the cipher for texts that only some members may read.
 
 pub mod detour;
 pub mod frame;
@@ -29,6 +29,7 @@ pub mod identity;
 #[cfg(feature = "testing")]
 pub mod memory;
 pub mod quic;
+pub mod shared_key;
 
 use std::fmt;
 use std::net::SocketAddr;

@@ -19,6 +19,7 @@ pub(super) fn command(
             format: Format::Json,
             link: given(args, "link", "http://127.0.0.1:5688"),
             omits_text: false,
+            sealed_url: None,
         }),
         "webhook-remove" => NotificationCommand::Remove { target: position(args, "target")? },
         "items-seen" => {

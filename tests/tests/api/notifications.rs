@@ -22,7 +22,6 @@ async fn tell_anna(node: &Node, text: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn webhook_keeps_working_after_the_leader_that_added_it_is_killed() {
     let [mut first, second, third] = three_voters(["first", "second", "third"]).await;
-    tokio::join!(second.trust_all(), third.trust_all());
     let webhook = Webhook::start(&[]).await;
     let added = notify(&first, &["add", &webhook.url]).await.success();
     for part in ["title or first line", "--no-text", "the local address"] {
@@ -46,28 +45,31 @@ async fn webhook_keeps_working_after_the_leader_that_added_it_is_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn another_machines_webhook_needs_trust_and_ends_with_deny_or_removal() {
+async fn colleague_cannot_see_or_change_a_webhook_and_a_removed_machine_loses_its_own() {
     let desk = Node::bootstrap("desk").await;
     let lap = Node::join("lap", &desk, &["--learner"]).await;
+    let mut colleague = Node::new("ben");
+    colleague.join_as_colleague(&desk, &["--learner"]).await;
     let own = Webhook::start(&[]).await;
-    let foreign = Webhook::start(&[]).await;
+    let other = Webhook::start(&[]).await;
     let _added = notify(&desk, &["add", &own.url]).await.success();
-    for arguments in [["add", foreign.url.as_str()], ["remove", "1"]] {
-        let refused = notify(&lap, &arguments).await;
-        assert!(refused.stderr.contains("does not trust lap"), "{refused}");
+
+    // Trust changes nothing about that.
+    let _trusted = desk.nexus(&["access", "trust", "ben"]).await.success();
+    for arguments in [&["add", other.url.as_str()][..], &["remove", "1"], &["list"]] {
+        let refused = notify(&colleague, arguments).await;
+        assert!(refused.stderr.contains("belongs to"), "{refused}");
     }
+
     let machines = async || {
         let list = notify(&desk, &["list", "--json"]).await.success().json();
         Vec::from_iter(list["targets"].as_array().unwrap().iter().map(|it| it["machine"].clone()))
     };
+    let _added = notify(&lap, &["add", &other.url]).await.success();
+    assert_eq!(machines().await, ["desk", "lap"]);
     lap.trust_all().await;
-    for ending in [&["access", "deny", "lap"][..], &["node", "remove", "lap"]] {
-        let _trusted = desk.nexus(&["access", "trust", "lap"]).await.success();
-        let _added = notify(&lap, &["add", &foreign.url]).await.success();
-        assert_eq!(machines().await, ["desk", "lap"]);
-        let _ended = desk.nexus(ending).await.success();
-        assert_eq!(machines().await, ["desk"]);
-    }
+    let _removed = desk.nexus(&["node", "remove", "lap"]).await.success();
+    assert_eq!(machines().await, ["desk"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -220,7 +220,7 @@ async fn grant(
     if is_listed(&standing.denied) && !is_listed(&standing.trusted) {
         out.line(&format!(
             "Tasks, settings and pushes from {who} now need your consent. Its pending settings \
-             and its webhooks for this machine's people are deleted."
+             are deleted."
         ));
         out.line("Consent is withdrawn on all your machines, but permissions only on this one.");
         let cluster = node.get::<ClusterView>(PATH_CLUSTER).await.ok();

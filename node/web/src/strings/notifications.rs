@@ -63,7 +63,7 @@ catalogue! {
     no_text = "Leave out names and titles", "不发送名称和标题";
     what_is_sent = "The webhook gets the kind of each new item, the name of the agent or person, \
         the title or first line, and a link. Commands and diffs that need approval are never sent. \
-        Every machine in the cluster stores the webhook URL.",
+        Only your own machines can read the webhook URL.",
         "Webhook 会收到每个新事项的类型、智能体或成员的名称、标题或第一行，以及一个链接。\
-        待审批的命令和代码差异绝不会发送。集群中的每台机器都会保存该地址。";
+        待审批的命令和代码差异绝不会发送。只有你自己的机器能读取该地址。";
 }

@@ -12,7 +12,7 @@ use alloc::string::String;
 
 use nexus_ids::NodeId;
 
-use crate::cluster::{self, Machine, invites, signers, temporary, voters};
+use crate::cluster::{self, Machine, invites, keys, signers, temporary, voters};
 use crate::kernel::context::{CommandError, Context};
 use crate::protocol::command::{ClusterCommand, Role};
 use crate::protocol::rejection::Rejection;
@@ -63,6 +63,7 @@ pub(super) fn run(
         ClusterCommand::SetAlwaysOn { node } => always_on::choose(context, *node),
         ClusterCommand::ShareOwner { invite } => invites::share_owner(context, invite),
         ClusterCommand::SetTiming { timing } => cluster::set_timing(context, *timing),
+        ClusterCommand::UpdateKeys(update) => keys::update(context, update),
         ClusterCommand::Appoint { node } => signers::appoint(context, *node),
         ClusterCommand::HoldKey { generation } => signers::record_key(context, *generation),
         ClusterCommand::ReplaceAuthority { generation, authority, link } => {

@@ -10,7 +10,7 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use crate::cluster::tables::{FORMER_OWNERS, MEMBERS, OWNER_NAMES, OWNER_REQUESTS};
-use crate::cluster::{Member, member, members};
+use crate::cluster::{Member, keys, member, members};
 use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, Read, Store};
 use crate::protocol::event::Event;
@@ -67,6 +67,9 @@ pub(crate) fn has_machine(state: &dyn Read, person: &str) -> Result<bool, Fault>
 /// machine again, but nothing that their lost machines kept locally.
 pub(crate) fn assign(context: &mut Context<'_>, member: Member, owner: &str) -> Result<(), Fault> {
     let former = member.owner.clone();
+    if let Some(former) = former.as_deref().filter(|former| *former != owner) {
+        keys::mark_for_replacement(context.state, former)?;
+    }
     let member = Member { owner: Some(owner.into()), needs_new_owner: false, ..member };
     MEMBERS.put(context.state, member.id, &member)?;
     OWNER_REQUESTS.delete_if_present(context.state, member.id)?;

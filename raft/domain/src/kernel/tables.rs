@@ -65,6 +65,7 @@ pub(crate) enum TableId {
     // cluster/keys
     PersonKeys = 0xb0,
     PublishedKeys = 0xb1,
+    MachineKeys = 0xb2,
 
     // conversation/conversations
     Callers = 0x18,

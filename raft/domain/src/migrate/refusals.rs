@@ -30,6 +30,7 @@ const HOUSEKEEPING: &str = "started clock_step fire describe burn voters appoint
     bus_arrive bus_depart bus_acknowledge notification_seen notification_claim \
     notification_record notification_visit board_describe_worker mention_admit \
     mention_claim mention_await_permission consent_ask_head token_listen \
+    update_keys notification_seal \
     token_bind_process approval_close run_began run_ended upload_abandon \
     repo_set_agents repo_set_origin repo_pause repo_unpause repo_set_problem repo_set_stuck \
     repo_keep_copy repo_report_origin repo_report_project";

@@ -15,6 +15,7 @@ pub mod consent;
 mod conversations;
 pub mod decisions;
 pub mod documents;
+pub mod keys;
 pub mod landing;
 pub mod mail;
 pub mod meetings;

@@ -7,6 +7,7 @@
 mod assertions;
 pub mod audit;
 pub mod consent;
+pub mod keys;
 pub mod moderation;
 pub mod notifications;
 pub mod plans;

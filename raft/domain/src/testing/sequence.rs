@@ -3,6 +3,7 @@
 mod agents;
 mod changes;
 mod consent;
+mod keys;
 mod meetings;
 mod moderation;
 mod notifications;

@@ -3,16 +3,18 @@
 //! Nodes derive the items from the state; only their keys are stored here. A node claims items
 //! before each attempt to send them, and records the result afterwards. So an item is sent twice
 //! only if a claim expires because its node could not record a successful attempt.
+//!
+//! A webhook's URL is encrypted for its person, so only their machines send to it.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
-use nexus_ids::{CallerId as _, NodeId};
+use nexus_ids::NodeId;
 
-use crate::cluster;
-use crate::conversation::{conversations, people};
+use crate::cluster::{self, keys};
+use crate::conversation::{conversations, ownership, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read, Store};
 use crate::kernel::tables::{Table, TableId};
@@ -23,6 +25,7 @@ use crate::protocol::event::Event;
 use crate::protocol::limits::notifications as limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
+use crate::protocol::sealed::Sealed;
 use crate::protocol::texts;
 use crate::work::{consent, visits};
 
@@ -139,7 +142,7 @@ impl Deliveries {
 /// A fault if the state cannot be read.
 pub fn targets(state: &dyn Read) -> Result<Vec<Target>, Fault> {
     let rows = NOTIFICATION_TARGETS.rows(state, NOTIFICATION_TARGETS.all(), Direction::Forward);
-    rows.map(|row| Ok(row?.1)).collect()
+    rows.map(|row| Ok(with_url(state, row?.1))).collect()
 }
 
 /// Returns a webhook.
@@ -147,7 +150,29 @@ pub fn targets(state: &dyn Read) -> Result<Vec<Target>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn target(state: &dyn Read, id: u64) -> Result<Option<Target>, Fault> {
-    NOTIFICATION_TARGETS.get(state, id)
+    Ok(NOTIFICATION_TARGETS.get(state, id)?.map(|target| with_url(state, target)))
+}
+
+/// Fills in an encrypted URL, if the reader has its key.
+fn with_url(state: &dyn Read, mut target: Target) -> Target {
+    if let Some(sealed) = &target.webhook.sealed_url {
+        target.webhook.url.0 = state.unseal(sealed).unwrap_or_default();
+    }
+    target
+}
+
+/// Returns the webhooks with a plain URL that a machine has to encrypt.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn awaiting_seal(state: &dyn Read, node: NodeId) -> Result<Vec<Target>, Fault> {
+    let mut found = Vec::new();
+    for target in targets(state)? {
+        if target.webhook.sealed_url.is_none() && may_send(state, node, &target)? {
+            found.push(target);
+        }
+    }
+    Ok(found)
 }
 
 /// Returns the deliveries of a webhook.
@@ -200,12 +225,22 @@ pub fn sender(state: &dyn Read, target: &Target) -> Result<Option<NodeId>, Fault
     Ok(None)
 }
 
-/// Returns whether a machine sends to a webhook: it has to trust the machine that added it.
+/// Returns whether a machine sends to a webhook: it has to belong to the webhook's person.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn may_send(state: &dyn Read, node: NodeId, target: &Target) -> Result<bool, Fault> {
-    consent::trusts(state, node, target.node)
+    if let Some(url) = &target.webhook.sealed_url {
+        return Ok(keys::is_owners_key(state, node, &url.to)? && keys::has_copy(state, node)?);
+    }
+
+    let owner = cluster::owner_of(state, node)?;
+    if owner != ownership::owner_of_caller(state, &target.person)? {
+        return Ok(false);
+    }
+    // In an older release, a colleague's machine could add a webhook in this person's name.
+    let is_own = owner.is_some() && owner == cluster::owner_of(state, target.node)?;
+    Ok(is_own || consent::trusts(state, node, target.node)?)
 }
 
 /// Deletes the webhooks that a removed machine has added.
@@ -245,24 +280,6 @@ pub(crate) fn inherit(context: &mut Context<'_>, name: &str) -> Result<(), Fault
     Ok(())
 }
 
-/// Deletes the webhooks that a denied machine has added for the people of `machine`. `None` stands
-/// for every machine that it does not trust.
-pub(crate) fn forget_denied(
-    context: &mut Context<'_>,
-    machine: NodeId,
-    denied: Option<NodeId>,
-) -> Result<(), Fault> {
-    for target in targets(context.state)? {
-        if denied.is_none_or(|denied| denied == target.node)
-            && !may_send(context.state, machine, &target)?
-            && people::own_machine(context.state, &target.person)? == Some(machine)
-        {
-            delete(context, target.id)?;
-        }
-    }
-    Ok(())
-}
-
 fn delete(context: &mut Context<'_>, id: u64) -> Result<(), Fault> {
     NOTIFICATION_TARGETS.delete(context.state, id)?;
     SENT_ITEMS.delete(context.state, id)?;
@@ -270,21 +287,25 @@ fn delete(context: &mut Context<'_>, id: u64) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Checks that the proposing machine may change a person's webhooks.
-fn check_machine(context: &Context<'_>, person: &str) -> Result<(), CommandError> {
-    if let Some(own) = people::own_machine(context.state, person)?
-        && !consent::trusts(context.state, own, context.node)?
-    {
-        let name = person.caller_kind().person().unwrap_or(person);
-        let own = cluster::display_name(context.state, own)?;
-        let sender = cluster::display_name(context.state, context.node)?;
-        let what = format!(
-            "webhook: {name} works on {own}, which does not trust {sender}; run this command on \
-             {own}, or run `nexus access trust {sender}` there if both machines are yours"
-        );
-        return Err(Rejection::forbidden(what).into());
+/// Checks that a URL is encrypted for the owner of the proposing machine, and for nobody else.
+fn check_sealed(context: &Context<'_>, url: &Sealed) -> Result<(), CommandError> {
+    if !(1..=limits::URL_BYTES_MAX).contains(&url.text_bytes()) {
+        return Err(Rejection::invalid("url", "must have 1 to 2,048 bytes").into());
+    }
+    if url.from != url.to || !keys::is_owners_key(context.state, context.node, &url.to)? {
+        return Err(Rejection::forbidden("url: must be encrypted with your own key").into());
     }
     Ok(())
+}
+
+/// Returns a webhook to which the proposing machine sends.
+fn require_own(context: &Context<'_>, id: u64) -> Result<Target, CommandError> {
+    let target = require(context.state, id)?;
+    if !may_send(context.state, context.node, &target)? {
+        let what = format!("webhook {id}: only the machines of its person send to it");
+        return Err(Rejection::forbidden(what).into());
+    }
+    Ok(target)
 }
 
 /// Returns whether a text is the key of an Inbox item.
@@ -301,6 +322,7 @@ pub(crate) fn run(
     match command {
         NotificationCommand::Add(webhook) => return add(context, webhook),
         NotificationCommand::Remove { target } => remove(context, *target)?,
+        NotificationCommand::Seal { target, url } => seal(context, *target, url)?,
         NotificationCommand::Seen { person, keys } => mark_seen(context, person, keys)?,
         NotificationCommand::Claim { target, keys } => claim(context, *target, keys)?,
         NotificationCommand::Record { target, keys, error, will_retry } => {
@@ -316,12 +338,18 @@ pub(crate) fn run(
 
 fn add(context: &mut Context<'_>, webhook: &Webhook) -> Result<Reply, CommandError> {
     let person = people::check_person(context)?;
-    check_machine(context, person)?;
-    check_url("url", &webhook.url.0)?;
+    match &webhook.sealed_url {
+        Some(url) if webhook.url.0.is_empty() => check_sealed(context, url)?,
+        Some(_) => return Err(Rejection::invalid("url", "must not also be plain text").into()),
+        // The log of an older release has such entries.
+        None => check_url("url", &webhook.url.0)?,
+    }
     check_url("link", &webhook.link)?;
     let all = targets(context.state)?;
     let own: Vec<_> = all.iter().filter(|target| target.person == person).collect();
-    let (id, last_attempt) = match own.iter().find(|target| target.webhook.url == webhook.url) {
+    // A node that finds the URL among the person's webhooks repeats its encrypted bytes.
+    let is_same = |it: &Webhook| it.url == webhook.url && it.sealed_url == webhook.sealed_url;
+    let (id, last_attempt) = match own.iter().find(|target| is_same(&target.webhook)) {
         Some(known) => (known.id, known.last_attempt.clone()),
         None if own.len() >= limits::TARGETS_PER_PERSON_MAX => {
             let what = "webhooks: you have 8, which is the limit; remove one first";
@@ -354,10 +382,22 @@ fn remove(context: &mut Context<'_>, id: u64) -> Result<(), CommandError> {
         let what = format!("webhook {id}: belongs to another person, who alone may remove it");
         return Err(Rejection::forbidden(what).into());
     }
-    if target.node != context.node {
-        check_machine(context, person)?;
-    }
     Ok(delete(context, id)?)
+}
+
+fn seal(context: &mut Context<'_>, id: u64, url: &Sealed) -> Result<(), CommandError> {
+    let mut target = require_own(context, id)?;
+    check_sealed(context, url)?;
+    // Two machines of the person may both try.
+    if target.webhook.sealed_url.is_some() {
+        return Ok(());
+    }
+
+    target.webhook.url.0.clear();
+    target.webhook.sealed_url = Some(url.clone());
+    NOTIFICATION_TARGETS.put(context.state, id, &target)?;
+    context.events.push(Event::Team);
+    Ok(())
 }
 
 fn check_person_id(person: &str) -> Result<(), CommandError> {
@@ -401,7 +441,7 @@ fn make_room_for_person(state: &mut dyn Store) -> Result<(), Fault> {
 
 fn claim(context: &mut Context<'_>, id: u64, keys: &[String]) -> Result<(), CommandError> {
     check_keys(keys)?;
-    let seen = seen(context.state, &require(context.state, id)?.person)?;
+    let seen = seen(context.state, &require_own(context, id)?.person)?;
     let mut row = deliveries(context.state, id)?;
     let node = context.node;
     let tick = context.now.tick;
@@ -434,7 +474,7 @@ fn record(
     if let Some(error) = error {
         texts::check_line("error", error, limits::ERROR_CHARS_MAX)?;
     }
-    let mut target = require(context.state, id)?;
+    let mut target = require_own(context, id)?;
     let node = context.node;
     let at = context.now.at;
     let mut row = deliveries(context.state, id)?;

@@ -50,6 +50,7 @@ const FOR_BOTH: &[&str] = &[
 const FOR_TEMPORARY: &[&str] = &[
     // The machine's own membership, agents and permissions.
     "started", "describe", "remove", "claim_owner", "set_owner",
+    "update_keys",
     "transition", "report", "replace_session", "set_turn_limit",
     "token_listen", "token_bind_process",
     "agents_allow", "agents_permit", "agents_allow_for", "agents_deny", "profile_trust",

@@ -107,6 +107,7 @@ fn cluster_number(command: &ClusterCommand) -> usize {
         ClusterCommand::ReplaceAuthority { .. } => COMMANDS - 2,
         ClusterCommand::InviteReusable { .. } => usize::MAX - 1,
         ClusterCommand::Expire { .. } => usize::MAX,
+        ClusterCommand::UpdateKeys(_) => 5_096,
         ClusterCommand::ClaimOwner { .. } => 5_000,
         ClusterCommand::SetOwner { .. } => 5_001,
         ClusterCommand::RemoveLost { .. } => 5_002,
@@ -183,6 +184,7 @@ fn every_command_keeps_its_bytes() {
             + logs::reviews::COMMANDS
             + logs::placement::COMMANDS
             + logs::idle_runs::COMMANDS
+            + logs::keys::COMMANDS
             + logs::votes::COMMANDS
             + logs::peers::COMMANDS
             + logs::pausing::COMMANDS,
@@ -259,6 +261,7 @@ fn every_row_keeps_its_bytes() {
         .chain(0x70..0x80)
         .chain(0x80..0x85)
         .chain(0x90..0x93)
+        .chain(0xb0..0xb3)
         .chain(0x9e..0xa6)
         .chain(0xc0..0xc3)
         .chain(0xd0..0xd6)

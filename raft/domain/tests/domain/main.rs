@@ -9,6 +9,7 @@ mod faults;
 mod golden;
 mod identity;
 mod idle_runs;
+mod keys;
 mod landing;
 mod logs;
 mod long_texts;

@@ -90,7 +90,7 @@ fn temporary_machine_is_refused_exactly_these_commands() {
         invite invite_reusable withdraw set_timing hold_key replace_authority
         chat_prune chat_clear set_quota retention_set retention_clean_up token_create token_revoke
         mail_delete
-        notification_add notification_remove notification_seen notification_visit
+        notification_add notification_remove notification_seen notification_visit notification_seal
         room_gates decision_settle principle_pin principle_retire
         profile_add profile_set profile_remove profile_set_reviewer
         repo_move_head repo_follow repo_set_origin repo_drop_rescued repo_pull_request

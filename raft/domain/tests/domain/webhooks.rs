@@ -1,79 +1,94 @@
-//! Webhooks on one person's machines, and after a restore.
+//! Webhooks: the machines that may send to one or change it, also after a restore.
 
-use nexus_domain::command::agents::{Grantee, Level};
-use nexus_domain::command::notifications::{Format, SecretUrl, Webhook};
-use nexus_domain::command::{AgentCommand, Command, ConsentCommand, NotificationCommand};
+use nexus_domain::command::{Command, NotificationCommand};
 use nexus_domain::membership::{self, NewCluster};
+use nexus_domain::sealed::Sealed;
 use nexus_domain::{NodeId, Overlay, audit, notifications};
 
+use crate::logs::keys::{ANNA_KEY, BEN_KEY, add_webhook, key, seal_webhook, sealed, start};
 use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners};
 
 const RESTORED: NodeId = NodeId(1_000);
+const PLAIN_URL: &str = "http://127.0.0.1/topic";
 
-fn add(topic: &str) -> Command {
-    let url = SecretUrl(format!("http://127.0.0.1/{topic}"));
-    let link = "http://127.0.0.1".into();
-    let webhook = Webhook { url, format: Format::Json, link, omits_text: false };
-    Command::Notification(NotificationCommand::Add(webhook))
+fn may_send(owners: &Owners, node: NodeId) -> bool {
+    let target = notifications::target(&owners.store, 1).unwrap().unwrap();
+    notifications::may_send(&owners.store, node, &target).unwrap()
 }
 
-/// Restores the state on a machine, and returns the machine and the sender of each webhook.
-fn restore(owners: &Owners, name: &str) -> Vec<(NodeId, Option<NodeId>)> {
+#[test]
+fn only_the_machines_of_its_person_send_to_a_webhook() {
+    for add in [add_webhook(PLAIN_URL, None), add_webhook("", Some(sealed(ANNA_KEY)))] {
+        let (mut owners, gamma) = start();
+        owners.run(ANNA, add);
+        let senders = [ALPHA, gamma, BETA].map(|(node, _)| may_send(&owners, node));
+        assert_eq!(senders, [true, true, false]);
+
+        // A colleague could otherwise suppress notifications, or redirect them.
+        let keys = vec!["item".to_owned()];
+        let claim = NotificationCommand::Claim { target: 1, keys: keys.clone() };
+        let done = NotificationCommand::Record { target: 1, keys, error: None, will_retry: false };
+        for command in [claim, done].map(Command::Notification) {
+            owners.refuse(BETA, command.clone(), "only the machines of its person");
+            owners.run(gamma, command);
+        }
+        owners.refuse(BETA, seal_webhook(1, BEN_KEY), "only the machines of its person");
+        let remove = Command::Notification(NotificationCommand::Remove { target: 1 });
+        owners.refuse(BEN, remove, "another person");
+    }
+}
+
+#[test]
+fn url_is_encrypted_for_its_person_alone() {
+    let (mut owners, _gamma) = start();
+    let shared = Sealed { from: key(BEN_KEY), ..sealed(ANNA_KEY) };
+    owners.refuse(ANNA, add_webhook("", Some(shared)), "your own key");
+    owners.refuse(ANNA, add_webhook("", Some(sealed(BEN_KEY))), "your own key");
+    owners.refuse(ANNA, add_webhook(PLAIN_URL, Some(sealed(ANNA_KEY))), "plain text");
+}
+
+#[test]
+fn sealing_deletes_the_plain_url_of_an_older_release() {
+    let (mut owners, gamma) = start();
+    owners.run(ANNA, add_webhook(PLAIN_URL, None));
+    let awaiting =
+        |owners: &Owners, node| notifications::awaiting_seal(&owners.store, node).unwrap().len();
+    assert_eq!([awaiting(&owners, gamma.0), awaiting(&owners, BETA.0)], [1, 0]);
+
+    owners.run(gamma, seal_webhook(1, ANNA_KEY));
+    assert_eq!(awaiting(&owners, ALPHA.0), 0);
+    let has_url = |row: &[u8]| String::from_utf8_lossy(row).contains(PLAIN_URL);
+    assert!(!owners.store.rows().any(|(_, row)| has_url(row)));
+}
+
+#[test]
+fn restored_machine_seals_only_its_owners_plain_webhook() {
+    let (mut owners, _gamma) = start();
+    owners.run(ANNA, add_webhook(PLAIN_URL, None));
+    owners.run(BEN, add_webhook(PLAIN_URL, None));
     let new = NewCluster {
         cluster: "new",
         authority: b"authority",
         public_key: b"key",
-        name,
-        host: name,
+        name: "beta",
+        host: "beta",
         at: 0,
         action: "cluster.restore",
     };
     let mut state = Overlay::new(&owners.store);
     membership::rebuild(&mut state, RESTORED, &new).unwrap().unwrap();
-    let all = notifications::targets(&state).unwrap();
-    all.iter().map(|it| (it.node, notifications::sender(&state, it).unwrap())).collect()
+    assert_eq!(notifications::targets(&state).unwrap().len(), 2);
+    let awaiting = notifications::awaiting_seal(&state, RESTORED).unwrap();
+    assert_eq!(Vec::from_iter(awaiting.iter().map(|it| it.person.as_str())), [BEN.1]);
 }
 
 #[test]
-fn webhooks_work_on_both_machines_of_a_person_and_after_a_restore() {
-    let mut owners = Owners::start();
+fn webhook_for_a_colleague_is_refused_and_audited() {
+    let (mut owners, _gamma) = start();
     let on_beta = (BETA.0, ANNA.1);
-    owners.run(ANNA, add("first"));
-    // These are the grants of `--mine`.
-    for (sender, other) in [(ANNA, BETA.0), (on_beta, ALPHA.0)] {
-        let allow = AgentCommand::Allow { who: Grantee::Member(other), level: Level::Steer };
-        owners.register(sender);
-        owners.run(sender, Command::Agents(allow));
-    }
-    owners.run(on_beta, add("second"));
-    for target in notifications::targets(&owners.store).unwrap() {
-        for node in [ALPHA.0, BETA.0] {
-            assert!(notifications::may_send(&owners.store, node, &target).unwrap());
-        }
-    }
-    for name in ["beta", "replacement"] {
-        assert_eq!(restore(&owners, name), [(RESTORED, Some(RESTORED)); 2], "{name}");
-    }
-}
-
-#[test]
-fn restore_keeps_a_colleagues_webhook_and_sends_to_it_only_with_trust() {
-    let mut owners = Owners::start();
-    owners.run(ANNA, add("anna"));
-    owners.run(BEN, add("ben"));
-    let own = (RESTORED, Some(RESTORED));
-    assert_eq!(restore(&owners, "beta"), [(ALPHA.0, None), own]);
-    let trust = ConsentCommand::Trust { machine: Some(ALPHA.0), by: BEN.1.into() };
-    owners.run(BETA, Command::Consent(trust));
-    assert_eq!(restore(&owners, "beta"), [(ALPHA.0, Some(RESTORED)), own]);
-}
-
-#[test]
-fn refused_webhook_for_a_colleague_is_audited() {
-    let mut owners = Owners::start();
-    let on_beta = (BETA.0, ANNA.1);
-    owners.register(on_beta);
-    owners.refuse(on_beta, add("anna"), "does not trust");
+    owners.send(on_beta, add_webhook("", Some(sealed(BEN_KEY)))).unwrap_err();
+    owners.refuse(BEN, add_webhook("", Some(sealed(ANNA_KEY))), "your own key");
+    assert_eq!(notifications::targets(&owners.store), Ok(Vec::new()));
     let last = audit::entries(&owners.store).unwrap().pop().unwrap();
     assert!(last.is_refused && last.action == "webhook", "{last:?}");
 }

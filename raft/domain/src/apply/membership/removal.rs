@@ -10,7 +10,7 @@ use nexus_ids::NodeId;
 
 use crate::cluster::tables::MEMBERS;
 use crate::cluster::{
-    Member, display_name, events, existing, former, invites, members, owners, signers, voters,
+    Member, display_name, events, existing, former, invites, keys, members, owners, signers, voters,
 };
 use crate::conversation::conversations::nodes::Walk;
 use crate::conversation::mail::tell_owners;
@@ -87,6 +87,7 @@ pub(super) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Faul
     voters::forget(context.state, node)?;
     signers::forget(context, node)?;
     owners::remember(context.state, node)?;
+    keys::forget_member(context.state, node)?;
     MEMBERS.delete(context.state, node)?;
     requests::retire(context.state, node)?;
 

@@ -7,6 +7,7 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use super::Origin;
+use super::keys::KeyUpdate;
 
 /// The role that a machine is invited to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -253,6 +254,9 @@ pub enum ClusterCommand {
     /// Ends the trip of the proposing machine.
     #[n(22)]
     EndTrip,
+    /// Publishes the key of the proposing machine or its owner, and passes their secrets on.
+    #[n(30)]
+    UpdateKeys(#[n(0)] KeyUpdate),
 }
 
 impl ClusterCommand {
@@ -272,6 +276,7 @@ impl ClusterCommand {
             | Self::SetAlwaysOn { .. }
             | Self::ShareOwner { .. }
             | Self::SetTiming { .. }
+            | Self::UpdateKeys(_)
             | Self::HoldKey { .. }
             | Self::ReplaceAuthority { .. } => Origin::Member,
             Self::Found { .. }
@@ -293,6 +298,7 @@ impl ClusterCommand {
             Self::Describe { .. } => "describe",
             Self::Remove { .. } => "remove",
             Self::SetTiming { .. } => "set_timing",
+            Self::UpdateKeys(_) => "update_keys",
             Self::Burn { .. } => "burn",
             Self::Voters { .. } => "voters",
             Self::Appoint { .. } => "appoint",

@@ -7,6 +7,7 @@ use core::fmt;
 use minicbor::{Decode, Encode};
 
 use super::Origin;
+use crate::protocol::sealed::Sealed;
 
 /// Commands about webhooks, and about the Inbox items that need no notification.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -67,6 +68,16 @@ pub enum NotificationCommand {
         #[n(1)]
         seen: WorkTotals,
     },
+    /// Replaces a URL that is stored as plain text with its encrypted form.
+    #[n(10)]
+    Seal {
+        /// The target's number.
+        #[n(0)]
+        target: u64,
+        /// The URL, encrypted for the owner of the proposing machine.
+        #[n(1)]
+        url: Sealed,
+    },
 }
 
 /// Counters of the work on tasks.
@@ -92,7 +103,8 @@ pub struct WorkTotals {
 /// The settings of a webhook.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Webhook {
-    /// The URL to post to.
+    /// The URL to post to. If it is encrypted, this is empty in the log and in the state, and a
+    /// query fills it in on a machine that has the key.
     #[n(0)]
     pub url: SecretUrl,
     /// The format of the requests.
@@ -104,6 +116,9 @@ pub struct Webhook {
     /// True if notifications have no names and titles.
     #[n(3)]
     pub omits_text: bool,
+    /// The encrypted URL. Only a webhook from an older release lacks it, until it is sealed.
+    #[n(4)]
+    pub sealed_url: Option<Sealed>,
 }
 
 /// A URL that works as a password, and that `Debug` therefore hides.
@@ -137,9 +152,11 @@ impl NotificationCommand {
     pub(super) fn origin(&self) -> Origin {
         match self {
             Self::Add(_) | Self::Remove { .. } => Origin::Caller,
-            Self::Seen { .. } | Self::Claim { .. } | Self::Record { .. } | Self::Visit { .. } => {
-                Origin::Member
-            }
+            Self::Seen { .. }
+            | Self::Claim { .. }
+            | Self::Record { .. }
+            | Self::Visit { .. }
+            | Self::Seal { .. } => Origin::Member,
         }
     }
 
@@ -152,6 +169,7 @@ impl NotificationCommand {
             Self::Claim { .. } => "notification_claim",
             Self::Record { .. } => "notification_record",
             Self::Visit { .. } => "notification_visit",
+            Self::Seal { .. } => "notification_seal",
         }
     }
 }

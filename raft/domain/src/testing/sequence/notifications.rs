@@ -16,6 +16,9 @@ impl Sequence {
         if !self.random.chance(3) {
             return None;
         }
+        if self.random.chance(10) {
+            return self.key_proposal();
+        }
         if self.random.chance(15) {
             let person = format!("person:{}", self.random.below(3));
             let seen = visits::work_done(&self.state).ok()?.totals;
@@ -34,6 +37,7 @@ impl Sequence {
                 format: Format::Json,
                 link: "http://127.0.0.1:5688".into(),
                 omits_text: false,
+                sealed_url: None,
             });
             let by = format!("person:{}", self.random.below(3));
             return self.as_teammate(by, Command::Notification(add));
@@ -49,7 +53,9 @@ impl Sequence {
             3 | 4 => NotificationCommand::Claim { target, keys },
             _ => NotificationCommand::Record { target, keys, error: None, will_retry: false },
         };
-        let member = self.some_member();
+        let sender = notifications::sender(&self.state, known).ok()?;
+        let position = self.nodes.iter().position(|node| Some(node.id) == sender);
+        let member = position.unwrap_or_else(|| self.some_member());
         Some(self.wrap(member, Actor::Node, Command::Notification(command)))
     }
 }

@@ -20,7 +20,7 @@ use crate::protocol::command::agents::Grantee;
 use crate::protocol::limits::consent::DEPARTURES_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::work::consent::tables::{TRUST, TRUSTED_PEOPLE};
-use crate::work::{agents, audit, notifications};
+use crate::work::{agents, audit};
 
 /// The stored choices of one machine's owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -398,10 +398,6 @@ pub(crate) fn on_grant(context: &mut Context<'_>, command: &AgentCommand) -> Res
         (Grantee::Person(person), true) => return end_trust_in(context, person),
         (Grantee::Person(_), false) | (Grantee::PersonAt(..), _) => return Ok(()),
     }
-    if matches!(command, AgentCommand::Deny { .. }) {
-        let machine = context.node;
-        notifications::forget_denied(context, machine, who.member())?;
-    }
     settings::accept_trusted(context)?;
     reroute(context)
 }
@@ -462,7 +458,6 @@ pub(crate) fn restore_denial(
     let state = &mut *context.state;
     let events = &mut *context.events;
     let denier = &mut Context { state, events, node: machine, ..*context };
-    notifications::forget_denied(denier, machine, Some(other))?;
     settings::withdraw(denier, other, Some([machine].as_slice()))
 }
 

@@ -118,6 +118,11 @@ fn cluster() -> BoxedStrategy<ClusterCommand> {
         number().prop_map(|node| ClusterCommand::Remove { node: NodeId(node) }),
         number().prop_map(|node| ClusterCommand::RemoveLost { node: NodeId(node) }),
         Just(ClusterCommand::EndTrip),
+        (0..4u8, proptest::option::of(0..4u8), vec((0..4u8, 0..4u8), 0..4)).prop_map(
+            |(machine, new_key, copies)| {
+                ClusterCommand::UpdateKeys(crate::logs::keys::key_update(machine, new_key, &copies))
+            }
+        ),
         number().prop_map(|millis| ClusterCommand::BeginTrip { millis }),
         number().prop_map(|node| ClusterCommand::SetAlwaysOn { node: NodeId(node) }),
         text().prop_map(|invite| ClusterCommand::ShareOwner { invite }),

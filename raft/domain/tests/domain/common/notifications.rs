@@ -16,9 +16,19 @@ pub(super) fn command() -> BoxedStrategy<NotificationCommand> {
     prop_oneof![
         (url(), url(), any::<bool>()).prop_map(|(url, link, omits_text)| {
             let url = SecretUrl(url);
-            NotificationCommand::Add(Webhook { url, format: Format::Ntfy, link, omits_text })
+            NotificationCommand::Add(Webhook {
+                url,
+                format: Format::Ntfy,
+                link,
+                omits_text,
+                sealed_url: None,
+            })
         }),
         (0..3u64).prop_map(|target| NotificationCommand::Remove { target }),
+        (0..3u64, 0..4u8).prop_map(|(target, key)| NotificationCommand::Seal {
+            target,
+            url: crate::logs::keys::sealed(key)
+        }),
         (person(), 0..3u64).prop_map(|(person, done)| {
             let seen = WorkTotals { done, ..WorkTotals::default() };
             NotificationCommand::Visit { person, seen }

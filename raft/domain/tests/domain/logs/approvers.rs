@@ -101,7 +101,7 @@ fn trust_and_webhooks(owners: &mut Owners) {
     owners.run(ANNA, Command::Agents(AgentCommand::Deny { who: Grantee::Member(TEMPORARY.0) }));
     let url = SecretUrl("https://example.org/hook".into());
     let link = "http://beta:5690".into();
-    let webhook = Webhook { url, format: Format::Json, link, omits_text: false };
+    let webhook = Webhook { url, format: Format::Json, link, omits_text: false, sealed_url: None };
     owners.run(BEN, Command::Notification(NotificationCommand::Add(webhook)));
     owners.register((ALPHA.0, BEN.1));
 }

@@ -14,6 +14,7 @@ mod file_names;
 mod grants;
 mod histories;
 pub(crate) mod idle_runs;
+pub(crate) mod keys;
 pub(crate) mod meetings;
 mod merges;
 pub(crate) mod moderation;
@@ -83,6 +84,7 @@ pub(crate) fn all() -> Vec<(&'static str, Vec<Entry>)> {
         ("placement", placement::log()),
         ("idle_runs", idle_runs::log()),
         ("votes", votes::log()),
+        ("keys", keys::log()),
         ("peers", peers::log()),
         ("pausing", pausing::log()),
         ("merges", merges::log()),

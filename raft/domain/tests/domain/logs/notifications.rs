@@ -21,6 +21,7 @@ pub(crate) fn number(command: &NotificationCommand) -> usize {
         NotificationCommand::Record { .. } => 4,
         // State version 17, far above the numbers of other families.
         NotificationCommand::Visit { .. } => 4_700,
+        NotificationCommand::Seal { .. } => 4_796,
     }
 }
 
@@ -33,7 +34,8 @@ fn calls() -> Vec<Call> {
     let add = |name: &str, format| {
         let url = SecretUrl(format!("https://hooks.example/{name}"));
         let link = "https://alpha.local:5690".into();
-        let webhook = Webhook { url, format, link, omits_text: format == Format::Slack };
+        let webhook =
+            Webhook { url, format, link, omits_text: format == Format::Slack, sealed_url: None };
         (ANNA, NotificationCommand::Add(webhook))
     };
     let keys = |key: &str| vec![key.to_owned()];
