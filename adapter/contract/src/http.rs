@@ -17,9 +17,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 pub use crate::http::cluster::{
-    ClusterView, ConflictView, DifferenceView, DigestPoint, DigestView, IfOffline, LinkView,
-    MemberState, MemberView, OfflineOutcome, OutageView, PauseView, RenameRequest, Role, TaskFate,
-    TaskOutcome, TripRequest, WorkView,
+    ClusterView, ConflictView, DifferenceView, DigestPoint, DigestView, IfOffline, KeysRequest,
+    LinkView, MemberState, MemberView, OfflineOutcome, OutageView, PauseView, RenameRequest, Role,
+    TaskFate, TaskOutcome, TripRequest, WorkView,
 };
 pub use crate::http::invites::{
     InviteList, InviteRequest, InviteState, InviteView, NewInvite, ReusableView,
@@ -72,6 +72,8 @@ pub const PATH_QUOTA: &str = "/api/quota";
 /// `GET` a backup: a tar archive of all user content. `nexus restore` reads it. With
 /// `stateOnly=true`, it lacks the objects of repositories.
 pub const PATH_BACKUP: &str = "/api/backup";
+/// `POST` a [`KeysRequest`]; returns [`Done`].
+pub const PATH_KEYS: &str = "/api/keys";
 /// `POST` without a body; returns [`Done`], and the node stops.
 pub const PATH_STOP: &str = "/api/node/stop";
 /// `DELETE /api/members/{name}`; returns [`Done`]. The first node needs `?force=true`.

@@ -3,7 +3,7 @@
 use std::io::{self, BufWriter, Write};
 
 use nexus_contract::{ApiError, ErrorCode, ReadMarks};
-use nexus_node_core::{Context, errors};
+use nexus_node_core::{Context, errors, keys};
 use nexus_node_format::time;
 use nexus_node_repos::Replicas;
 use nexus_node_repos::backups::attach_repositories;
@@ -44,7 +44,7 @@ pub async fn backup(
         let text = format!("cannot make a backup in {}: {error}", context.data.display());
         ApiError::new(ErrorCode::DiskFull, text)
     })?;
-    let Fresh { value: backup, stale, .. } = context.cluster.backup().await.map_err(failed)?;
+    let Fresh { value: backup, stale, .. } = keys::backup(context).await.map_err(failed)?;
     let (backup, warnings) = match replicas {
         Some(replicas) => Box::pin(attach_repositories(context, replicas, backup)).await?,
         None => (backup, Vec::new()),

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_node_config::folder::{BACKUPS, backup_name};
-use nexus_node_core::Context;
+use nexus_node_core::{Context, keys};
 use nexus_node_repos::Replicas;
 use nexus_node_repos::backups::{attach_repositories, replica_bytes};
 use nexus_raft::{Backup, Fresh, attachment_names, remove_attachments};
@@ -74,7 +74,7 @@ impl DailyBackups {
         }
         // A snapshot flushes the database, and a flush that fails stops the node.
         nexus_rt::disk::check_space(&self.context.data, 0)?;
-        let Fresh { value: backup, applied, .. } = self.context.cluster.backup().await?;
+        let Fresh { value: backup, applied, .. } = keys::backup(&self.context).await?;
         if newest.is_some_and(|saved| saved.applied == applied) {
             return Ok(());
         }

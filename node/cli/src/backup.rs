@@ -21,8 +21,9 @@ use crate::{Exit, Failure, LocalArgs, progress};
 
 const AFTER_HELP: &str = "\
 The node keeps running during the backup. The file contains all messages, meetings, projects,
-documents and tasks, and the repositories that were added on this machine, but none of the
-cluster's keys. `nexus restore FILE` creates a new cluster from it.
+documents and tasks, and the repositories that were added on this machine. It has the keys to your
+direct messages and webhooks, so keep it private. `nexus restore FILE` creates a new cluster
+from it.
 
 Each machine also keeps daily backups in backups/ in its data folder (setting \"backups\").";
 

@@ -35,6 +35,7 @@ pub mod hook;
 pub mod inbox;
 pub mod install;
 pub mod invite;
+pub mod keys;
 pub mod leave;
 pub mod log_file;
 pub mod machine;

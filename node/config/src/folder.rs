@@ -20,6 +20,8 @@ const LOCK_BYTES_MAX: u64 = 1024 * 1024;
 pub const JOIN_MARK_FILE: &str = "left-for-join";
 /// The folder in which a restore or recovery builds the new cluster.
 pub const REBUILD_FOLDER: &str = "refounding";
+/// The folder of the secret keys for direct messages and webhooks.
+pub const KEYS_FOLDER: &str = "keys";
 /// The file that makes a data folder a member's.
 const MEMBER_FILE: &str = "member";
 /// The start of the name under which old data is kept.
@@ -321,6 +323,9 @@ impl Folder {
                 Ok(_) | Err(_) => {}
             }
         }
+        // A cluster that continues the old one has messages that only these keys open.
+        let keys = self.0.join(KEYS_FOLDER);
+        copy_keys(&aside.join(KEYS_FOLDER), &keys).map_err(file_error(&keys, "written"))?;
         Ok(aside)
     }
 
@@ -356,6 +361,9 @@ impl Folder {
     pub fn put_back(&self, aside: &Path) -> Result<(), FolderError> {
         // There may be no secrets.
         std::fs::rename(self.0.join(secrets::FOLDER), aside.join(secrets::FOLDER)).ok();
+        if aside.join(KEYS_FOLDER).exists() {
+            std::fs::remove_dir_all(self.0.join(KEYS_FOLDER)).ok();
+        }
         if aside.parent() == Some(self.path()) {
             let moved = move_contents(aside, &self.0).and_then(|()| std::fs::remove_dir(aside));
             return moved.map_err(file_error(aside, "put back"));
@@ -377,6 +385,22 @@ impl Folder {
         }
         Ok(())
     }
+}
+
+/// Copies the folder of secret keys durably, if there is one.
+fn copy_keys(from: &Path, to: &Path) -> std::io::Result<()> {
+    if !from.exists() {
+        return Ok(());
+    }
+    nexus_rt::platform::create_private_folder(to)?;
+    for entry in std::fs::read_dir(from)? {
+        let entry = entry?;
+        if entry.file_type()?.is_file() {
+            let bytes = std::fs::read(entry.path())?;
+            nexus_rt::write_atomic(&to.join(entry.file_name()), &bytes, 0o600)?;
+        }
+    }
+    Ok(())
 }
 
 /// Moves a node's data to another folder. Data that was set aside stays, and so does the file

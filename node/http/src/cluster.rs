@@ -9,7 +9,9 @@ use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
 use nexus_contract::ApiError;
 use nexus_contract::colleagues::OwnerRequest;
-use nexus_contract::http::{ClusterView, DigestView, Done, RenameRequest, TripRequest};
+use nexus_contract::http::{
+    ClusterView, DigestView, Done, KeysRequest, RenameRequest, TripRequest,
+};
 use nexus_node_admin::departure;
 use nexus_node_admin::members::{self, Removal};
 use nexus_node_admin::owners;
@@ -98,6 +100,17 @@ pub(super) async fn set_owner(
     let name = crate::respond::path_segment(name, "machine name")?;
     let request: OwnerRequest = crate::respond::parse_body(body)?;
     Ok(Json(owners::set(&shared.node.context, &name, &request.owner).await?))
+}
+
+/// `POST /api/keys`.
+pub(super) async fn import_keys(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<Done>, ErrorResponse> {
+    let request: KeysRequest = crate::respond::parse_body(body)?;
+    nexus_node_core::keys::import(&shared.node.context, request.keys).await?;
+    let message = "This machine now has the keys of the backup, and can read their messages.";
+    Ok(Json(Done::new(message)))
 }
 
 /// `POST /api/name`.

@@ -65,9 +65,9 @@ use nexus_contract::directory::PATH_DIRECTORY;
 use nexus_contract::documents::PATH_DOCUMENTS;
 use nexus_contract::http::{
     Body as _, PATH_AWAY, PATH_BACKUP, PATH_CALL, PATH_CLUSTER, PATH_DIGEST, PATH_HEALTH,
-    PATH_HOOK, PATH_INVITES, PATH_LAN, PATH_LEAVE, PATH_MCP, PATH_MEMBERS, PATH_METRICS, PATH_NAME,
-    PATH_PEERS, PATH_PROJECTS, PATH_QUOTA, PATH_READINGS, PATH_READY, PATH_RECEIPTS, PATH_STOP,
-    PATH_TOOLS, PATH_WAIT, ToolCall,
+    PATH_HOOK, PATH_INVITES, PATH_KEYS, PATH_LAN, PATH_LEAVE, PATH_MCP, PATH_MEMBERS, PATH_METRICS,
+    PATH_NAME, PATH_PEERS, PATH_PROJECTS, PATH_QUOTA, PATH_READINGS, PATH_READY, PATH_RECEIPTS,
+    PATH_STOP, PATH_TOOLS, PATH_WAIT, ToolCall,
 };
 use nexus_contract::inbox::{PATH_INBOX, PATH_MESSAGES};
 use nexus_contract::limits::CALL_BYTES_MAX;
@@ -225,6 +225,7 @@ fn node_routes() -> Routes<Arc<Shared>> {
         .post(PATH_WORKERS, workers::set, "Change this machine's worker settings")
         .get(PATH_SLEEP_RISK, workers::sleep_risk, INTERNAL)
         .get(PATH_BACKUP, backup::get, INTERNAL)
+        .post(PATH_KEYS, cluster::import_keys, INTERNAL)
         .delete(PATH_LAN, invites::close_lan, INTERNAL)
         .post(PATH_STOP, health::stop, INTERNAL)
         .post(PATH_RESTART, upgrade::restart, INTERNAL)

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use nexus_node_admin::export::difference;
 use nexus_node_cli::out::Out;
+use nexus_node_core::keyring::Keyring;
 use nexus_raft::Cluster;
 use nexus_rt::Jobs;
 
@@ -21,8 +22,10 @@ pub(super) async fn export(cluster: &Cluster, aside: &Path, jobs: &Jobs, out: &m
     let data = aside.to_owned();
     let target = folder.clone();
     let work = jobs.blocking("export former data", move || {
-        let written =
-            cluster.compare_with_folder(&data, |old, kept| difference::write(old, kept, &target));
+        let keyring = Keyring::load(&data);
+        let written = cluster.compare_with_folder(&data, |old, kept| {
+            difference::write(&keyring.over(old), &keyring.over(kept), &target)
+        });
         anyhow::Ok(written?.transpose()?)
     });
     match async { work.await? }.await {

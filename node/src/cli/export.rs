@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use nexus_node_admin::export::{self, ExportCounts};
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{Exit, Failure, LocalArgs, backup, progress};
+use nexus_node_core::keyring::Keyring;
 use nexus_rt::Jobs;
 use serde::Serialize;
 use tokio::sync::watch;
@@ -107,7 +108,11 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
             sender.send_replace((done, total));
         };
         let state = nexus_raft::open_backup(&file, &unpacked, &on_progress)?;
-        anyhow::Ok(export::write(&state, &target)?)
+        let keyring = Keyring::load(&unpacked);
+        if let Some(keys) = nexus_raft::keys_in_backup(&file)? {
+            keyring.import(&keys).context("cannot read the keys of the backup")?;
+        }
+        anyhow::Ok(export::write(&keyring.over(&state), &target)?)
     });
     let exported = progress::follow(out, "export", &seen, work).await?;
     let exported = exported.context("the export was aborted")??;

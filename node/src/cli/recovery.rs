@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use nexus_node_cli::out::Out;
-use nexus_node_cli::{Exit, Failure, conflict, progress};
+use nexus_node_cli::{Exit, Failure, conflict, keys, progress};
 use nexus_node_config::folder::{Lock, REBUILD_FOLDER};
 use nexus_node_config::{Config, Flags, Folder, FolderError, Settings, value};
+use nexus_node_core::keyring::Keyring;
 use nexus_node_core::outbox;
 use nexus_node_format::join_names;
 use nexus_node_format::time::{self, file_timestamp, local_time};
@@ -49,7 +50,10 @@ struct FolderArgs {
 const RESTORE_HELP: &str = "\
 The data folder must not contain a cluster yet. The new cluster has all data of the backup, and
 consists of this machine only. Start it with `nexus up`, then add machines with `nexus invite`. A
-machine of the old cluster joins with `nexus up --join CODE --discard`.";
+machine of the old cluster joins with `nexus up --join CODE --discard`.
+
+If the cluster still runs and only your own machines were lost, join it again, and use --keys-only
+to read your earlier direct messages.";
 
 /// Arguments of `nexus restore`.
 #[derive(Debug, clap::Args)]
@@ -61,6 +65,9 @@ pub(crate) struct RestoreArgs {
     /// Leave out the commits of repositories that are damaged in the backup, and restore the rest
     #[arg(long)]
     skip_damaged: bool,
+    /// Give only the backup's keys for direct messages and webhooks to the running node
+    #[arg(long, conflicts_with_all = ["skip_damaged", "name"])]
+    keys_only: bool,
     #[command(flatten)]
     target: FolderArgs,
 }
@@ -281,6 +288,9 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
     // Checked first, so that a mistyped name creates no folder.
     std::fs::metadata(&args.file)
         .with_context(|| format!("cannot read {}", args.file.display()))?;
+    if args.keys_only {
+        return restore_keys(&args, out).await;
+    }
     let running = "a restore creates a new cluster, so choose another folder with --data DIR";
     let locked = LockedFolder::open(&args.target, running)?;
     let path = locked.folder.path();
@@ -309,6 +319,9 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
         anyhow::Ok(restored.cluster)
     };
     let made = locked.build(out, "restore", &seen, work).await?;
+    if let Some(exported) = nexus_raft::keys_in_backup(&args.file).map_err(anyhow::Error::new)? {
+        Keyring::load(path).import(&exported).context("cannot restore the keys of the backup")?;
+    }
     locked.adopt(&staging.data, &made.cluster)?;
     locked.clear()?;
     let repositories = NewRepository::all(&made, path);
@@ -328,6 +341,24 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
     let others = made.members.iter().filter(|name| made.members.len() > 1 && **name != locked.name);
     print_next_steps(out, &locked.data_flag, &others.cloned().collect::<Vec<_>>());
     print_repositories(out, &locked.data_flag, &repositories);
+    Ok(Exit::Done)
+}
+
+/// Runs `nexus restore --keys-only`.
+async fn restore_keys(args: &RestoreArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let Some(exported) = nexus_raft::keys_in_backup(&args.file).map_err(anyhow::Error::new)? else {
+        return Err(Failure::Usage(format!(
+            "{} has no keys, because an older nexus made it: read its messages with `nexus export \
+             DIR --from FILE`",
+            args.file.display()
+        )));
+    };
+    let done = keys::import(&Folder::find(args.target.data.as_deref())?, &exported).await?;
+    if out.is_json() {
+        out.value(&done);
+    } else {
+        out.line(&done.message);
+    }
     Ok(Exit::Done)
 }
 

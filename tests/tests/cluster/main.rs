@@ -10,6 +10,7 @@ mod forks;
 mod install_script;
 mod join;
 mod join_networks;
+mod keys;
 mod kills;
 mod lan;
 mod machine_commands;

@@ -363,6 +363,28 @@ impl Body for RenameRequest {
     }
 }
 
+/// A request to add the keys of a backup to those of the answering machine.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct KeysRequest {
+    /// The secret keys, as the backup has them.
+    pub keys: String,
+}
+
+impl std::fmt::Debug for KeysRequest {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("KeysRequest").finish_non_exhaustive()
+    }
+}
+
+impl Body for KeysRequest {
+    const EXAMPLE: &'static str = "{\"keys\": \"...\"}";
+
+    fn schema() -> &'static Map<String, Value> {
+        static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<KeysRequest>);
+        &SCHEMA
+    }
+}
+
 /// A request to begin a trip.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct TripRequest {
