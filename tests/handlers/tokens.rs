@@ -3,6 +3,7 @@
 mod identity;
 mod permissions;
 mod repositories;
+mod scope;
 
 use nexus_tests::api::delivery::Conversation;
 use nexus_tests::api::hooks::{get_peer, start, wait_for_field};

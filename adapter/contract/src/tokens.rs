@@ -38,6 +38,9 @@ pub struct TokenRequest {
     /// The names of the repositories whose tasks its agents may claim, clone and push.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repos: Vec<String>,
+    /// The names of the rooms that its agents may read and join.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rooms: Vec<String>,
 }
 
 impl Body for TokenRequest {
@@ -107,6 +110,9 @@ pub struct TokenView {
     /// The names of the repositories whose tasks it may work on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repos: Vec<String>,
+    /// The names of the rooms that it was created with.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rooms: Vec<String>,
     /// True if nexus issued it for a run in a container.
     pub run: bool,
     /// The machine on which it was created.

@@ -50,7 +50,10 @@ pub async fn create(context: &Context, request: &TokenRequest) -> Result<NewToke
     for repo in &request.repos {
         repos.get_or_insert_default().push(repository_id(context, repo).await?);
     }
-    let spec = TokenSpec { name: name.clone(), hash, allows_lan: request.lan, expires_at, repos };
+    let rooms = request.rooms.iter().map(|room| room.trim_start_matches('#').to_ascii_lowercase());
+    let rooms = Some(rooms.collect::<Vec<_>>()).filter(|rooms| !rooms.is_empty());
+    let allows_lan = request.lan;
+    let spec = TokenSpec { name: name.clone(), hash, allows_lan, expires_at, repos, rooms };
     agent_tokens::propose(context, CREATE, TokenCommand::Create(spec)).await?;
     let channel = if request.lan { Channel::Lan } else { Channel::Socket };
     if let Err(error) = agent_tokens::wait_until_open(context, channel).await {
@@ -187,6 +190,7 @@ fn token_view(
         state,
         lan: token.spec.allows_lan,
         repos: repositories,
+        rooms: token.spec.rooms.unwrap_or_default(),
         run: false,
         machine: machines.name(token.node),
         created_at: time::text(token.created_at),
@@ -204,6 +208,7 @@ fn run_view(context: &Context, grant: RunGrant, machine: &str) -> TokenView {
         state: if is_valid { TokenState::Valid } else { TokenState::Expired },
         lan: false,
         repos: Vec::new(),
+        rooms: Vec::new(),
         run: true,
         machine: machine.to_owned(),
         created_at: time::text(grant.created_at),

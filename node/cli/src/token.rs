@@ -18,12 +18,13 @@ use crate::{Exit, Failure, LocalArgs, percent_encoded};
 const CREATE_TIMEOUT: Duration = Duration::from_secs(60);
 
 const AFTER_HELP: &str = "\
-An agent token lets an agent in a container or on another computer send messages, join rooms and
-work on tasks, under the token's name. It cannot act as a person, approve, start agents, invite or
-administer. It can read the chat and the tasks of the whole cluster.
+An agent token lets an agent in a container or on another computer send messages and work on tasks,
+under the token's name. It cannot act as a person, approve, start agents, invite or administer. It
+sees the list of agents, the global chat, its own tasks, and the meetings to which it is invited.
 
-With --repo, its agents can also claim that repository's tasks. While they have one in progress,
+With --repo, its agents also see and claim that repository's tasks. While they have one in progress,
 they can clone its target branch and push to its own branch, with `nexus-client clone` and `push`.
+With --room, they can read and join that room, and claim the tasks that are offered there.
 
 Without --lan, a token works only on the Unix socket of a node. While a token with --lan is valid,
 every machine listens on TCP port 5691 (setting agentPort), and announces that by multicast DNS.
@@ -74,6 +75,9 @@ struct CreateArgs {
     /// Let its agents claim, clone and push the tasks of this repository (repeatable)
     #[arg(long = "repo", value_name = "NAME")]
     repos: Vec<String>,
+    /// Let its agents read and join this room (repeatable)
+    #[arg(long = "room", value_name = "NAME")]
+    rooms: Vec<String>,
     #[command(flatten)]
     local: LocalArgs,
 }
@@ -120,21 +124,23 @@ pub async fn run(args: TokenArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 async fn create(args: CreateArgs, out: &mut Out) -> Result<(), Failure> {
     let node = args.local.node()?.with_timeout(CREATE_TIMEOUT);
-    let CreateArgs { name, seconds: ttl_seconds, lan, repos, .. } = args;
-    let request = TokenRequest { name, ttl_seconds, lan, repos };
+    let CreateArgs { name, seconds: ttl_seconds, lan, repos, rooms, .. } = args;
+    let request = TokenRequest { name, ttl_seconds, lan, repos, rooms };
     let made: NewToken = node.post(PATH_TOKENS, &request).await?;
     if out.is_json() {
         out.value(&made);
     } else {
-        show(&made, &request.repos, out);
+        show(&made, &request, out);
     }
     Ok(())
 }
 
-fn show(made: &NewToken, repos: &[String], out: &mut Out) {
+fn show(made: &NewToken, request: &TokenRequest, out: &mut Out) {
+    let repos = &request.repos;
     let name = &made.name;
     let until = made.expires_at.as_deref().map_or_else(|| "you revoke it".to_owned(), local_text);
     out.note(&format!("Created the token {name}. It is valid until {until}."));
+    out.note(&describe_scope(request));
     out.note("Keep this URL as secret as a password. It is shown only once:\n");
     out.line(&format!("export {ENV_URL}='{}'", made.url));
     for note in access_notes(made, nexus_rt::platform::HAS_NATIVE_CONTAINERS) {
@@ -154,6 +160,17 @@ fn show(made: &NewToken, repos: &[String], out: &mut Out) {
         ));
     }
     out.hint(&format!("`nexus token revoke {name}` revokes the token"));
+}
+
+/// Says what a new token sees.
+fn describe_scope(request: &TokenRequest) -> String {
+    let repos = request.repos.iter().map(|repo| format!("the tasks of {repo}, "));
+    let rooms = request.rooms.iter().map(|room| format!("the room {room}, "));
+    let given: String = repos.chain(rooms).collect();
+    format!(
+        "It sees {given}its own tasks, the global chat, the list of agents, and meetings to which \
+         it is invited."
+    )
 }
 
 /// Explains how containers and other computers reach the node.
@@ -213,10 +230,12 @@ fn row(token: &TokenView) -> Vec<String> {
         (false, true) => "socket, LAN",
         (false, false) => "socket",
     };
+    let repos = token.repos.iter().map(|repo| format!(", repo {repo}"));
+    let rooms = token.rooms.iter().map(|room| format!(", room {room}"));
     vec![
         token.name.clone(),
         state.to_owned(),
-        token.repos.iter().fold(access.to_owned(), |all, repo| format!("{all}, repo {repo}")),
+        std::iter::once(access.to_owned()).chain(repos).chain(rooms).collect(),
         token.machine.clone(),
         age_cell(&token.created_at),
         token.expires_at.as_deref().map_or_else(|| "never".to_owned(), date_cell),
@@ -239,6 +258,14 @@ async fn revoke(args: &RevokeArgs, out: &mut Out) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn creation_names_the_repositories_and_rooms_that_the_token_sees() {
+        let plain = TokenRequest::default();
+        assert!(describe_scope(&plain).starts_with("It sees its own tasks, "));
+        let given = TokenRequest { repos: vec!["shop".into()], rooms: vec!["dev".into()], ..plain };
+        assert!(describe_scope(&given).starts_with("It sees the tasks of shop, the room dev, its"));
+    }
 
     #[test]
     fn macos_suggests_lan_instead_of_a_mount() {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use nexus_contract::search::{Cause, Gap, HITS_MAX, Hit, Kind, QUERY_CHARS_MAX, Results};
 use nexus_contract::{ApiError, Reason};
+use nexus_domain::tokens::Scope;
 use nexus_node_core::{Context, as_of};
 use nexus_node_search::{
     Filter, MailIndex, Matches, MessageSearch, StateIndex, Translate, untranslated,
@@ -85,7 +86,7 @@ impl ClusterSearch {
         let machines = if wants_sessions { self.peers.machines() } else { Vec::new() };
         let sessions = join_all(machines.iter().map(|it| self.search_sessions(by, it, request)));
         let ((mut state, as_of), mut sessions) =
-            tokio::join!(self.search_state(request, &[], translate), sessions);
+            tokio::join!(self.search_state(request, &[], None, translate), sessions);
 
         let answers = std::iter::once(&mut state).chain(&mut sessions);
         let partial = fall_back_to_partial(answers.flatten().collect());
@@ -116,7 +117,8 @@ impl ClusterSearch {
         Results { hits, ..results }
     }
 
-    /// Searches only the replicated content, except for the `hidden` kinds. No session is read.
+    /// Searches only the replicated content, except for the `hidden` kinds and what is outside the
+    /// `scope` of an agent token. No session is read.
     ///
     /// # Errors
     /// If the state cannot be read, or the index cannot be built.
@@ -125,10 +127,11 @@ impl ClusterSearch {
         &self,
         request: &SearchRequest<'_>,
         hidden: &'static [Kind],
+        scope: Option<&Scope>,
     ) -> Result<Results, ApiError> {
         let limit = request.limit.min(HITS_MAX);
         let request = SearchRequest { limit: limit + 1, ..*request };
-        let (matches, as_of) = self.search_state(request, hidden, untranslated).await;
+        let (matches, as_of) = self.search_state(request, hidden, scope, untranslated).await;
         let mut matches = matches?;
         let mut gaps = Vec::new();
         let partial = fall_back_to_partial(vec![&mut matches]);
@@ -162,6 +165,7 @@ impl ClusterSearch {
         &self,
         request: SearchRequest<'_>,
         hidden: &'static [Kind],
+        scope: Option<&Scope>,
         translate: Translate,
     ) -> (Result<Matches, ApiError>, Option<String>) {
         let SearchRequest { words, kind, room, limit, is_quick } = request;
@@ -176,7 +180,7 @@ impl ClusterSearch {
             Err(_elapsed) => Some(None),
         };
         let now = self.context.clock.wall_millis();
-        let filter = Filter { kind, hidden, translate };
+        let filter = Filter { kind, hidden, scope: scope.cloned(), translate };
         let matches = self.state.search(words, room, limit, filter, now, wait).await;
         (matches, stale.map(|known| as_of(&self.context.cluster, known)))
     }

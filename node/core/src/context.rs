@@ -14,7 +14,8 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, ReadMarks};
 use nexus_domain::command::{Confirmation, ConversationCommand};
 use nexus_domain::conversations::caller_row;
-use nexus_domain::{Actor, Command, Fault, Rejection, Reply, requests};
+use nexus_domain::tokens::{Scope, Visible};
+use nexus_domain::{Actor, Command, Fault, Read, Rejection, Reply, requests};
 use nexus_node_config::{Config, LocalTrust};
 use nexus_node_format::time;
 use nexus_raft::{Cluster, Committed, Fresh, ProposeError, Request, View};
@@ -82,8 +83,8 @@ pub struct Call<'a> {
     pub bytes_max: Option<usize>,
     /// The cluster tick after which the write must not take effect.
     pub last_tick: u64,
-    /// Set if the call was made with an agent token.
-    pub has_agent_token: bool,
+    /// The scope of the agent token with which the call was made, if any.
+    pub scope: Option<&'a Scope>,
     /// Set if a change to a task may wait in the outbox. That needs a request id.
     pub may_queue: bool,
     /// Set if the caller is an instance that is a peer.
@@ -108,7 +109,7 @@ impl Call<'_> {
             id_is_optional: false,
             bytes_max: None,
             last_tick: u64::MAX,
-            has_agent_token: false,
+            scope: None,
             may_queue: false,
             is_from_instance_peer: false,
             confirmation: None,
@@ -123,6 +124,12 @@ impl Call<'_> {
     pub fn take_limits(&self, count: u32) -> impl Iterator<Item = u32> + use<> {
         let least = if self.bytes_max.is_some() { 1 } else { count };
         (least..=count).rev()
+    }
+
+    /// Returns a state whose lists have only the tasks, rooms, meetings and votes that the caller
+    /// sees.
+    pub fn visible<'s>(&'s self, state: &'s dyn Read) -> Visible<'s> {
+        Visible::new(state, self.scope)
     }
 
     /// Returns the caller, if it is known.

@@ -16,6 +16,7 @@ pub use items::{TextKind, Translate, untranslated};
 use nexus_contract::ApiError;
 use nexus_contract::search::{Hit, Kind, STRATEGY_ID};
 use nexus_domain::command::{Category, Room};
+use nexus_domain::tokens::Scope;
 use nexus_domain::{
     Fault, Read, chat, cluster, digest, documents, meetings, projects, rooms, tasks,
 };
@@ -40,12 +41,14 @@ const BLOCK_MESSAGES: u64 = 256;
 type Revisions = Cursors<u64>;
 
 /// The kinds of content that a search returns, and their language.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct Filter {
     /// The only kind to find.
     pub kind: Option<Kind>,
     /// The kinds that the caller may not read.
     pub hidden: &'static [Kind],
+    /// The tasks, rooms and meetings that an agent token sees.
+    pub scope: Option<Scope>,
     /// The translation of the hits. The index has the stored texts.
     pub translate: Translate,
 }
@@ -85,7 +88,7 @@ impl StateIndex {
         let keys: Vec<String> = room.into_iter().map(room_key).collect();
         let search = move |state: &State, index: Searchable<State>| {
             Matches::find(&query, |query| {
-                state.search(&index, query, &keys, limit, ranking, filter)
+                state.search(&index, query, &keys, limit, ranking, &filter)
             })
         };
         self.0.search(wait, search).await
@@ -113,8 +116,9 @@ impl State {
         keys: &[String],
         limit: usize,
         ranking: Ranking,
-        Filter { hidden, translate, .. }: Filter,
+        filter: &Filter,
     ) -> Result<Vec<Hit>, Error> {
+        let Filter { hidden, translate, .. } = *filter;
         let mut hits = Vec::new();
         for found in ranking.find(&index.snapshot.searcher, query, keys)? {
             if hits.len() >= limit {
@@ -122,6 +126,11 @@ impl State {
             }
             let found = found?;
             if hidden.contains(&found.kind) {
+                continue;
+            }
+            if let Some(scope) = &filter.scope
+                && !self.read(|view| items::is_visible(view, scope, found.kind, &found.id))?
+            {
                 continue;
             }
             let item =

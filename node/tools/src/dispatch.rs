@@ -132,12 +132,13 @@ impl Tools {
         let request_id = request_id.as_deref();
         let id_is_optional = request.request_id_is_optional;
         let bytes_max = request.result_bytes_max.and_then(|max| usize::try_from(max).ok());
+        let scope = bearer.map(|bearer| bearer.scope(&self.context)).transpose()?;
         let mut call = Call {
             request_id,
             id_is_optional,
             bytes_max,
             may_queue,
-            has_agent_token: bearer.is_some(),
+            scope: scope.as_ref(),
             follows_lost_read: request.follows_lost_read,
             is_untracked: request.untracked,
             subagent: subagent.as_deref(),

@@ -80,7 +80,7 @@ impl GivenNames {
         let sender = if call.tool == mail::Send::NAME { call.known_caller() } else { None };
         let sender = sender.map(|caller| caller.id.as_str());
         // The call's own error matters more than a failure to read the names.
-        let known = context.cluster.read_local(|view| names(view, *kind, sender));
+        let known = context.cluster.read_local(|view| names(&call.visible(view), *kind, sender));
         error.with_suggestions(given, known.unwrap_or_default().iter().map(String::as_str))
     }
 }

@@ -5,7 +5,10 @@
 //! or comment on a task. It can claim a task, and submit or release that one. The state machine
 //! checks these calls as it does for any agent.
 //!
-//! A token cannot read documents or projects, so `content/search.rs` leaves them out.
+//! A token cannot read documents or projects, so `content/search.rs` leaves them out. `scope` refuses
+//! the tasks, rooms and meetings that it does not see.
+
+mod scope;
 
 use nexus_contract::board::{self, Board};
 use nexus_contract::catalog::ToolSet;
@@ -42,8 +45,12 @@ pub(crate) async fn check(
     if let Some(caller) = call.known_caller().filter(|it| !bearer.owns(context, &it.id)) {
         return Err(bearer.not_own(&caller.id));
     }
-    let rules = Rules { context, bearer };
-    let args = args.clone();
+    Box::pin(check_action(Rules { context, bearer }, call, args.clone())).await?;
+    Box::pin(scope::check(context, call, args.clone())).await
+}
+
+/// Refuses the actions that no token may take.
+async fn check_action(rules: Rules<'_>, call: &Call<'_>, args: Value) -> Result<(), ApiError> {
     match call.tool {
         SetProfile::NAME => {
             let name = validate::input::<SetProfile>(args)?.input.name;
@@ -70,7 +77,7 @@ pub(crate) async fn check(
         }
         UpdateTask::NAME => rules.check_update(args).await,
         Board::NAME => rules.check_board(args).await,
-        Rooms::NAME => rules.check_room(args).await,
+        Rooms::NAME => rules.check_room(call, args).await,
         _ => Ok(()),
     }
 }
@@ -138,18 +145,19 @@ impl Rules<'_> {
         )
     }
 
-    /// Refuses to join a room that is not open, since that would create or reopen it.
-    async fn check_room(&self, args: Value) -> Result<(), ApiError> {
+    /// Refuses to join a hidden room, or one that is not open, since that would create or reopen it.
+    async fn check_room(&self, call: &Call<'_>, args: Value) -> Result<(), ApiError> {
         let input = validate::input::<Rooms>(args)?.input;
         if input.action != rooms::Action::Join {
             let is_allowed = matches!(input.action, rooms::Action::List | rooms::Action::Leave);
             return allow(is_allowed, "change a room: it can list, join and leave rooms");
         }
         let name = normalize_name(&input.name.unwrap_or_default());
-        let open = self.context.read(|view| nexus_domain::rooms::list(view)).await?.value;
+        let open = self.context.read(|view| nexus_domain::rooms::list(&call.visible(view))).await?;
         allow(
-            open.iter().any(|room| room.id == name),
-            "create or reopen a room: join one that room with action list shows",
+            open.value.iter().any(|room| room.id == name),
+            "create or reopen a room, or join one that it was not given: join one that room with \
+             action list shows, or ask a person for a token with --room",
         )
     }
 }

@@ -185,4 +185,5 @@ pub mod profiles {
 pub mod tokens {
     pub use crate::conversation::tokens::*;
     pub use crate::work::token_access::claimed_repository;
+    pub use crate::work::token_scope::{Scope, Visible};
 }

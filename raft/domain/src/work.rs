@@ -18,5 +18,6 @@ pub mod senders;
 pub mod tasks;
 mod timers;
 pub(crate) mod token_access;
+pub(crate) mod token_scope;
 pub mod visits;
 pub(crate) mod wording;

@@ -122,12 +122,12 @@ async fn agent_token_is_refused_every_tool_that_is_not_listed() {
     assert_eq!(resources["result"]["resources"], json!([]), "{resources}");
 
     call(&node, &pia(), "room", json!({"action": "join", "name": "dev"})).await;
-    call(&ci, &codex("s"), "room", json!({"action": "join", "name": "dev"})).await;
     call(&ci, &codex("s"), "set_profile", json!({"note": "builds"})).await;
     let vote =
         json!({"action": "open", "question": "Ship?", "options": ["a", "b"], "default": "a"});
     for (tool, args) in [
         ("set_profile", json!({"name": "pia"})),
+        ("room", json!({"action": "join", "name": "dev"})),
         ("room", json!({"action": "join", "name": "new"})),
         ("room", json!({"action": "gates_off", "name": "dev"})),
         ("decide", vote),
@@ -162,15 +162,21 @@ async fn agent_token_works_on_tasks_but_cannot_start_steer_or_review_them() {
         refused("board", json!({"action": action, "taskId": "1", "text": "a good reason"})).await;
     }
 
-    // It claims and submits the task of a person.
-    call(&node, &pia(), "create_task", json!({"title": "Hers", "criteria": ["it works"]})).await;
-    call(&ci, &agent, "board", json!({"action": "claim", "taskId": "2"})).await;
+    // It submits the task that a person has assigned to it.
+    let hers = json!({"title": "Hers", "criteria": ["it works"], "owner": "codex:s~token.ci"});
+    call(&node, &pia(), "create_task", hers).await;
     call(&ci, &agent, "update_task", json!({"taskId": "2", "progress": 0.5})).await;
     let submit = json!({"action": "hand_in", "taskId": "2", "files": ["b.rs"]});
     assert_eq!(call(&ci, &agent, "board", submit).await["task"]["stage"], "review");
 
     // Of the tasks without criteria, it edits and cancels only its own.
-    call(&node, &pia(), "create_task", json!({"title": "Her note"})).await;
+    call(
+        &node,
+        &pia(),
+        "create_task",
+        json!({"title": "Her note", "metadata": {"assignee": "ci"}}),
+    )
+    .await;
     call(&ci, &agent, "create_task", json!({"title": "My note"})).await;
     refused("update_task", json!({"taskId": "3", "title": "Changed"})).await;
     refused("update_task", json!({"taskId": "3", "status": "cancelled"})).await;

@@ -26,7 +26,7 @@ async fn token_needs_the_repository_and_reaches_only_its_own_task() {
 
     let plain = TokenClient::connect(node.data(), &tokens::create(node, "plain").await).await;
     let (_, why) = refused(&plain, &agent, "board", second.clone()).await;
-    assert!(why.contains("--repo shop"), "{why}");
+    assert!(why.contains("--repo NAME") && !why.contains("shop"), "{why}");
     let create = async |repo: &str| {
         node.http().post("/api/tokens", &json!({"name": "box", "repos": [repo]})).await
     };

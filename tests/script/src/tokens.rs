@@ -17,6 +17,7 @@ pub(super) fn command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Opt
             allows_lan: key(args, "lan")?.unwrap_or(false),
             expires_at: key(args, "expires")?,
             repos: args.take_key("repo").map(|id| vec![id.repeat(40).as_str().into()]),
+            rooms: args.take_key("room").map(|name| vec![name.to_string()]),
         }),
         "token-revoke" => TokenCommand::Revoke { name: words(args) },
         "token-listen" => TokenCommand::Listen { addresses: list(args, "addresses", "") },

@@ -36,6 +36,24 @@ impl Bearer {
             || grant.sessions.contains(&context.presence.session_of(id))
     }
 
+    /// Returns the tasks, rooms and meetings that this token sees.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub fn scope(&self, context: &Context) -> Result<tokens::Scope, ApiError> {
+        let run = context.tokens.run(&self.hash);
+        let sessions = run.iter().flat_map(|grant| &grant.sessions);
+        let with_conversation =
+            |id: &String| [id.clone(), context.presence.conversation_of_session(id)];
+        let agents = sessions.flat_map(with_conversation).chain([self.instance(None)]).collect();
+        let query = |view: &View<'_>| match &run {
+            Some(grant) => tokens::Scope::of_run(view, agents, &grant.folder),
+            // A run token that has just ended is in no state, and so gets an empty scope.
+            None => tokens::Scope::of_token(view, &self.name),
+        };
+        context.cluster.read_local(query).map_err(errors::read_failed)
+    }
+
     /// Returns a tool call as this token may make it.
     ///
     /// # Errors

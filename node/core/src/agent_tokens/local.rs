@@ -8,6 +8,8 @@ use std::path::Path;
 use std::sync::Mutex;
 
 use nexus_contract::ApiError;
+use nexus_domain::tokens::Scope;
+use nexus_domain::{Fault, Read};
 use nexus_rt::JsonFile;
 use tokio::sync::watch;
 
@@ -100,6 +102,18 @@ impl LocalTokens {
         let runs = nexus_rt::lock(&self.runs);
         runs.values().any(|grant| grant.sessions.contains(session))
             || nexus_rt::lock(&self.saved_sessions).iter().any(|saved| saved == session)
+    }
+
+    /// Returns the scope of a conversation that acts with a token of either kind.
+    ///
+    /// # Errors
+    /// A fault if the state cannot be read.
+    pub fn scope_of(&self, state: &dyn Read, id: &str) -> Result<Option<Scope>, Fault> {
+        let run = nexus_rt::lock(&self.runs).values().find(|it| it.sessions.contains(id)).cloned();
+        match run {
+            Some(grant) => Scope::of_run(state, grant.sessions, &grant.folder).map(Some),
+            None => Scope::of_caller(state, id),
+        }
     }
 
     pub(super) fn run(&self, hash: &str) -> Option<RunGrant> {

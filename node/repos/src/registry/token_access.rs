@@ -13,7 +13,7 @@ use nexus_contract::{ApiError, Reason};
 use nexus_domain::command::repos::Stored;
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::repos::{Repository, Target};
-use nexus_domain::{CommitId, TaskId, tasks, tokens};
+use nexus_domain::{CommitId, Rejection, TaskId, tasks, tokens};
 use nexus_git::{GitError, at, check_space};
 use nexus_node_core::errors;
 use nexus_raft::View;
@@ -109,6 +109,14 @@ impl Registry {
     async fn claimed(&self, token: &str, task: TaskId) -> Result<Claimed, ApiError> {
         let query = |view: &View<'_>| {
             let Some(found) = tasks::task(view, task)? else { return Ok(None) };
+            // The refusals below would name the task's repository.
+            if !tokens::Scope::of_token(view, token)?.sees_task(view, &found)? {
+                let what = format!(
+                    "token {token}: has no access to task {task}; ask a person for a token with \
+                     --repo NAME"
+                );
+                return Ok(Some((Err(Rejection::Forbidden { what }), tasks::Workflow::default())));
+            }
             let work = found.workflow.unwrap_or_default();
             Ok(Some((tokens::claimed_repository(view, token, &work)?, work)))
         };

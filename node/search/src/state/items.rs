@@ -3,6 +3,7 @@
 use nexus_contract::search::{Kind, STRATEGY_ID};
 use nexus_domain::command::Room;
 use nexus_domain::tasks::StepKind;
+use nexus_domain::tokens::Scope;
 use nexus_domain::{Fault, Read, TaskId, chat, documents, meetings, projects, rooms, tasks};
 use nexus_node_format::drafts;
 use nexus_node_format::names::shown_name;
@@ -69,6 +70,20 @@ pub(super) fn load(
         (Kind::Document, _) => document(state, id),
         (Kind::Project, _) => project(state, id, translate),
         (Kind::Decision, None) | (Kind::Session, _) => Ok(None),
+    }
+}
+
+/// Returns whether an agent token sees an item.
+pub(super) fn is_visible(
+    state: &dyn Read,
+    scope: &Scope,
+    kind: Kind,
+    id: &str,
+) -> Result<bool, Fault> {
+    match kind {
+        Kind::Task => id.parse().map_or(Ok(false), |id| Ok(!scope.hides_task(state, id)?)),
+        Kind::Chat | Kind::Decision => scope.sees_room(state, &room(id)),
+        Kind::Document | Kind::Project | Kind::Session => Ok(false),
     }
 }
 

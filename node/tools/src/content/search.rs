@@ -15,7 +15,7 @@ pub(crate) async fn search(
     input: SearchInput,
 ) -> ToolResult {
     let SearchInput { query, kind, limit } = input;
-    let hidden: &[Kind] = if call.has_agent_token { HIDDEN_FROM_TOKENS } else { &[] };
+    let hidden: &[Kind] = if call.scope.is_some() { HIDDEN_FROM_TOKENS } else { &[] };
     if kind.is_some_and(|kind| hidden.contains(&kind)) {
         return Err(ApiError::because(
             Reason::NotAllowed,
@@ -24,8 +24,8 @@ pub(crate) async fn search(
     }
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     let request = SearchRequest { words: &query, kind, room: None, limit, is_quick: false };
-    let results = index.search_replicated(&request, hidden).await?;
-    let note = note(&results, call.has_agent_token && kind.is_none());
+    let results = index.search_replicated(&request, hidden, call.scope).await?;
+    let note = note(&results, call.scope.is_some() && kind.is_none());
     let Results { hits, more, partial, gaps, as_of } = results;
     let hits = hits.into_iter().map(to_tool_hit).collect();
     let marks = ReadMarks { stale: as_of.is_some().then_some(true), as_of, ..ReadMarks::default() };
@@ -37,7 +37,7 @@ fn note(results: &Results, hides_kinds: bool) -> Option<String> {
     let sentences = [
         (results.partial, "Nothing matches every word, so these are partial matches."),
         (!results.gaps.is_empty(), "The index is still being built: search again soon."),
-        (hides_kinds, "An agent token does not search documents or projects."),
+        (hides_kinds, "An agent token searches only the tasks, rooms and meetings that it sees."),
         (
             results.hits.iter().any(|hit| hit.place.is_some()),
             "For a full message or decision, call read_messages with its id as meetingId, and its \

@@ -73,7 +73,7 @@ pub(crate) async fn send_message(
         Posted::Queued(queued) => return queued_output(context, &queued, identity),
     };
 
-    gates::check_passed(context, &call.require_caller()?.id, &committed).await?;
+    gates::check_passed(context, call, &committed).await?;
     let (meeting, id) = if let Reply::PostedIn { meeting, id } = &committed.reply {
         (meeting.clone(), *id)
     } else if let Reply::Posted { id } = &committed.reply {
@@ -92,7 +92,7 @@ pub(crate) async fn send_message(
             )
         }
         Some(next) => format!("Message {id} is posted to meeting {meeting}. {next}"),
-        None => describe_posted(context, id, &meeting, meeting_id.is_none(), is_draft)?,
+        None => describe_posted(context, call, id, &meeting, meeting_id.is_none(), is_draft)?,
     };
     let room = room_of(if meeting.is_empty() { GLOBAL } else { &meeting });
     message.extend(
@@ -170,6 +170,7 @@ fn queued_output(context: &Context, queued: &QueuedMessage, identity: Identity) 
 /// Describes where a message was posted. `meeting` is empty for the global chat.
 fn describe_posted(
     context: &Context,
+    call: &Call<'_>,
     id: u64,
     meeting: &str,
     is_default: bool,
@@ -177,7 +178,8 @@ fn describe_posted(
 ) -> Result<String, ApiError> {
     Ok(match meeting {
         "" if is_default => {
-            format!("Message {id} is posted to the global chat.{}", active_meeting_hint(context,)?)
+            let hint = active_meeting_hint(context, call)?;
+            format!("Message {id} is posted to the global chat.{hint}")
         }
         "" => format!("Message {id} is posted to the global chat."),
         room if nexus_domain::rooms::is_named(room) => {
@@ -199,8 +201,8 @@ fn describe_posted(
 
 /// Returns a hint for a post to the global chat while a meeting is active. In earlier versions,
 /// that meeting was the default room.
-fn active_meeting_hint(context: &Context) -> Result<String, ApiError> {
-    let active = context.cluster.read_local(|view| meetings::default_meeting(view));
+fn active_meeting_hint(context: &Context, call: &Call<'_>) -> Result<String, ApiError> {
+    let active = context.cluster.read_local(|view| meetings::default_meeting(&call.visible(view)));
     let active = active.map_err(errors::read_failed)?;
     let hint = |id| {
         format!(" Meeting {id} is active: to post there, join it (join_meeting) or give its id.")

@@ -114,7 +114,10 @@ async fn list_peers(
         .read(|view| {
             let since = clock::clock(view)?.at.saturating_sub(OFFLINE_LISTED_MILLIS);
             let since = input.include_offline.then_some(since);
-            let all = addressed_peers(view, since)?;
+            let mut all = addressed_peers(view, since)?;
+            if let Some(scope) = call.scope {
+                all.iter_mut().try_for_each(|(_, row)| scope.redact_agent(view, row))?;
+            }
             let own = own.map(|id| OwnConversation::load(context, view, id)).transpose()?;
             Ok((all, own.flatten(), Machines::load(view)?, since))
         })

@@ -33,6 +33,7 @@ use nexus_domain::conversations::{CallerRow, caller_row};
 use nexus_domain::pauses::Work;
 use nexus_domain::questions::Question;
 use nexus_domain::{Command, agents, mail, tasks};
+use nexus_node_core::agent_tokens::LocalTokens;
 use nexus_node_core::hook::{self, Kind, ParsedHook};
 use nexus_node_core::outbox::Outbox;
 use nexus_node_core::presence::{Marks, Presence};
@@ -59,6 +60,7 @@ pub struct Delivery {
     cluster: Cluster,
     presence: Arc<Presence>,
     outbox: Outbox,
+    tokens: Arc<LocalTokens>,
     clock: Arc<dyn Clock>,
     jobs: Jobs,
     /// The setting for the number of turns to start between two user prompts; 0 means no limit.
@@ -118,6 +120,7 @@ impl Delivery {
             cluster: context.cluster.clone(),
             presence: Arc::clone(&context.presence),
             outbox: context.outbox.clone(),
+            tokens: Arc::clone(&context.tokens),
             clock: Arc::clone(&context.clock),
             jobs: context.jobs.clone(),
             turns_max,
@@ -481,7 +484,8 @@ impl Delivery {
             } else {
                 inbox.unread(view)?
             };
-            introduction::text(view, &own, unread)
+            let scope = self.tokens.scope_of(view, own.id)?;
+            introduction::text(view, &own, scope.as_ref(), unread)
         });
         text.ok()
     }

@@ -7,9 +7,9 @@ use nexus_domain::reply::IdRange;
 use nexus_domain::rooms::gates::{self, Gate, Held};
 use nexus_domain::{Reply, chat, tally};
 use nexus_node_core::gates::advice;
-use nexus_node_core::{Context, errors};
+use nexus_node_core::{Call, Context, errors};
 use nexus_node_format::names::shown_name;
-use nexus_raft::Committed;
+use nexus_raft::{Committed, View};
 
 use super::chat::{APPLY_WAIT_MAX, room_of};
 
@@ -39,11 +39,19 @@ pub(crate) fn quote(message: &chat::Message, chars_max: usize) -> String {
 /// Returns an error if a gate held the message, quoting the sender's unread messages.
 pub(crate) async fn check_passed(
     context: &Context,
-    from: &str,
+    call: &Call<'_>,
     sent: &Committed,
 ) -> Result<(), ApiError> {
     let Reply::Held { gate, room, unread } = &sent.reply else { return Ok(()) };
 
+    // An agent token can answer a question in a room that it may not read.
+    let sees_room = |view: &View<'_>| call.scope.map_or(Ok(true), |it| it.sees_room(view, room));
+    if !context.cluster.read_local(sees_room).map_err(errors::read_failed)? {
+        let text = "the room's rate limits have held the message: answer with a direct message";
+        return Err(ApiError::new(ErrorCode::Conflict, text));
+    }
+
+    let from = call.require_caller()?.id.as_str();
     let mut lines = vec![advice(*gate)];
     context.cluster.wait_applied(sent.index, APPLY_WAIT_MAX).await;
     let after = unread.after.max(unread.upto.saturating_sub(QUOTED_MAX));

@@ -19,7 +19,7 @@ use nexus_domain::command::{Client, meetings as command};
 use nexus_domain::limits::moderation::DEFAULT_TICKS;
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::rejection::EntityKind;
-use nexus_domain::{Command, Fault, MeetingCommand, Reply};
+use nexus_domain::{Command, Fault, MeetingCommand, Read, Reply};
 use nexus_node_coding::Replies;
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::errors::WriteError;
@@ -44,7 +44,8 @@ pub(crate) async fn list_meetings(
     call: &Call<'_>,
     input: ListMeetingsInput,
 ) -> ToolResult {
-    let fresh = context.read(|view| Ok((page(view, &input)?, Machines::load(view)?))).await?;
+    let query = |view: &View<'_>| Ok((page(&call.visible(view), &input)?, Machines::load(view)?));
+    let fresh = context.read(query).await?;
     let marks = context.marks(call, &fresh);
     let is_stale = fresh.stale.is_some();
     let (page, mut machines) = fresh.value;
@@ -92,7 +93,7 @@ struct Page {
 }
 
 /// Loads a page. Returns `None` if a meeting that the input names does not exist.
-fn page(view: &View<'_>, input: &ListMeetingsInput) -> Result<Option<Page>, Fault> {
+fn page(view: &dyn Read, input: &ListMeetingsInput) -> Result<Option<Page>, Fault> {
     let default = meetings::default_meeting(view)?;
     if let Some(id) = &input.meeting_id {
         let found = meetings::view(view, id)?;

@@ -53,7 +53,7 @@ pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) 
     let lists = command.is_none();
     context
         .write_and_read(call, command, |view, _| {
-            let rooms = if lists { list(view)? } else { Vec::new() };
+            let rooms = if lists { list(&call.visible(view))? } else { Vec::new() };
             Ok(Ok(RoomsOutput { message, rooms }))
         })
         .await

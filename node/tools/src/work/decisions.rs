@@ -33,7 +33,7 @@ pub(crate) async fn decide(context: &Context, call: &Call<'_>, input: DecideInpu
         .write_and_read(call, command, |view, reply| {
             let Some(id) = (if let Reply::Numbered { id } = reply { Some(*id) } else { given })
             else {
-                return Ok(Ok(list(view, room.as_ref(), before)?));
+                return Ok(Ok(list(&call.visible(view), room.as_ref(), before)?));
             };
             let Some(found) = decisions::decision(view, id)? else {
                 return Ok(Err(errors::missing(EntityKind::Decision, id)));

@@ -118,7 +118,8 @@ fn changed(state: &BoardView<'_>, id: TaskId) -> Result<Result<BoardOutput, ApiE
 /// Lists the schedules by their next time.
 pub(super) fn list(state: &BoardView<'_>, call: &Call<'_>) -> Result<BoardOutput, Fault> {
     let limit = if call.bytes_max.is_some() { LISTED_FOR_MODEL_MAX } else { usize::MAX };
-    let mut rows = tasks::schedules(state);
+    let visible = call.visible(state);
+    let mut rows = tasks::schedules(&visible);
     let tasks = rows.by_ref().take(limit).map(|row| to_task(state, &row?));
     let tasks = tasks.collect::<Result<Vec<_>, Fault>>()?;
     let more = rows.next().is_some();

@@ -36,7 +36,7 @@ use nexus_domain::command::tasks as command;
 use nexus_domain::command::tasks::{Expected, Metadata, TaskChange, TaskCommand};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::rejection::EntityKind;
-use nexus_domain::{Command, Fault, Rejection, Reply, TaskId, tasks};
+use nexus_domain::{Command, Fault, Read, Rejection, Reply, TaskId, tasks};
 use nexus_node_core::errors::{self, WriteError};
 use nexus_node_core::read_revisions::Subject;
 use nexus_node_core::{Call, Context, ToolResult, names};
@@ -122,7 +122,8 @@ async fn create_without_settings(
     // Its text is left out: the caller has just written it.
     let (task, marks) = read_changed(context, call, &changed, create).await?;
     let mut message = format!("Created task {}.", changed.id);
-    message.extend(changed.same_target.map(duplicate_note));
+    let note = context.cluster.read_local(|view| duplicate_note(view, call, changed.same_target));
+    message.extend(note.map_err(errors::read_failed)?);
     if let Some(refusal) = refusal {
         message += &format!(" All its settings were ignored, because one was refused: {refusal}");
     } else if lacks_criteria {
@@ -140,11 +141,21 @@ async fn create_without_settings(
     })
 }
 
-/// Returns the sentence about another task with the same target.
-pub(crate) fn duplicate_note(other: TaskId) -> String {
-    format!(
+/// Returns the sentence about another task with the same target, if the caller sees that task.
+fn duplicate_note(
+    state: &dyn Read,
+    call: &Call<'_>,
+    other: Option<TaskId>,
+) -> Result<Option<String>, Fault> {
+    let Some(other) = other else { return Ok(None) };
+    if let Some(scope) = call.scope
+        && scope.hides_task(state, other)?
+    {
+        return Ok(None);
+    }
+    Ok(Some(format!(
         " Task {other} has the same target and is not finished: check whether it is the same work."
-    )
+    )))
 }
 
 /// Returns a task with its text and its latest check.
@@ -198,7 +209,8 @@ pub(crate) async fn list_tasks(
     let limit = usize::try_from(input.limit).unwrap_or(usize::MAX);
     let fresh = context
         .read(|view| {
-            let tasks::Page { tasks, more } = tasks::list(view, status, before, limit)?;
+            let tasks::Page { tasks, more } =
+                tasks::list(&call.visible(view), status, before, limit)?;
             let count = u32::try_from(tasks.len()).unwrap_or(u32::MAX);
             Ok(ListTasksOutput {
                 count,

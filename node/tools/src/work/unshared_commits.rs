@@ -49,7 +49,7 @@ async fn note_for(
     result: &Map<String, Value>,
 ) -> Option<String> {
     // An agent with a token works elsewhere, so the clone is not its user's.
-    if call.has_agent_token || people::is_person(&call.known_caller()?.id) {
+    if call.scope.is_some() || people::is_person(&call.known_caller()?.id) {
         return None;
     }
     let (project, target) = project_and_branch(result)?;

@@ -24,11 +24,11 @@ use minicbor::{Decode, Encode};
 use nexus_ids::CallerId as _;
 
 pub use crate::cluster::liveness::{NodeRecord, has_turn_limit, left_at, node_state, nodes};
-pub(crate) use crate::conversation::conversations::addresses::signature;
 pub use crate::conversation::conversations::addresses::{
     WORKTREES, by_address, candidates, folder_task, full_address, holders, is_in_project,
     shown_address, task_number, workspace_task,
 };
+pub(crate) use crate::conversation::conversations::addresses::{folder_subject, signature};
 pub(crate) use crate::conversation::conversations::closed::remove_inactive;
 pub(crate) use crate::conversation::conversations::commands::{add_owner, new_owner, run};
 pub use crate::conversation::conversations::instances::stored_instance;

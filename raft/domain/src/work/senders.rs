@@ -27,6 +27,7 @@ use crate::protocol::command::{
 };
 use crate::protocol::entry::Actor;
 use crate::protocol::rejection::Rejection;
+use crate::work::token_scope::Scope;
 use crate::work::{repos, tasks};
 
 pub(crate) use crate::work::senders::approvers::{can_review, check_approvers, includes_machine};
@@ -110,6 +111,14 @@ pub(crate) fn refusal(
         && let Some(action) = denied_to_token(context.state, command)?
     {
         let what = format!("an agent token cannot {action}; ask a person");
+        return Ok(Some(Rejection::forbidden(what)));
+    }
+    if let Actor::Caller(id) = context.actor
+        && let Some(scope) = Scope::of_caller(context.state, id)?
+        && scope.excludes(context.state, id, command)?
+    {
+        let what = "an agent token cannot use a task, room or meeting that it was not given; ask a \
+                    person";
         return Ok(Some(Rejection::forbidden(what)));
     }
     // In this order, messages need no lookup of their machine.

@@ -9,6 +9,7 @@ use alloc::format;
 use nexus_ids::NodeId;
 
 use crate::cluster;
+use crate::conversation::rooms;
 use crate::conversation::tokens::{self, by_name, token_of};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
@@ -21,6 +22,8 @@ use crate::work::tasks::{Stage, Workflow};
 
 /// The maximum number of repositories of a token.
 const REPOS_MAX: usize = 32;
+/// The maximum number of rooms of a token.
+const ROOMS_MAX: usize = 32;
 
 pub(crate) fn run(
     context: &mut Context<'_>,
@@ -30,6 +33,7 @@ pub(crate) fn run(
         TokenCommand::Create(spec) => {
             tokens::check_spec(context, spec)?;
             check_list(context.state, spec)?;
+            check_rooms(spec)?;
             tokens::create(context, spec)?;
         }
         TokenCommand::Revoke { name } => revoke(context, name)?,
@@ -67,6 +71,16 @@ fn check_list(state: &dyn Read, spec: &TokenSpec) -> Result<(), CommandError> {
         return Ok(());
     }
     Err(Rejection::invalid("repos", "must be at most 32 that `nexus repo list` shows").into())
+}
+
+/// Checks the rooms of a new token. They need not be open yet.
+fn check_rooms(spec: &TokenSpec) -> Result<(), Rejection> {
+    let listed = spec.rooms.as_deref().unwrap_or_default();
+    if listed.len() <= ROOMS_MAX && listed.iter().all(|name| rooms::is_valid_name(name)) {
+        return Ok(());
+    }
+    let rule = "must be at most 32 names of rooms, such as dev; for a meeting, invite the agent";
+    Err(Rejection::invalid("rooms", rule))
 }
 
 /// Returns the repository of a task, if a token may fetch and push that task's code now.

@@ -5,7 +5,7 @@ use nexus_adapter::hook::NOTICE;
 use nexus_contract::conversations::Status;
 use nexus_domain::command::Client;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
-use nexus_domain::tokens::token_of;
+use nexus_domain::tokens::{Scope, token_of};
 use nexus_domain::{Fault, NodeId, principles};
 use nexus_node_core::machines::Machines;
 use nexus_raft::View;
@@ -37,11 +37,15 @@ pub(super) struct NewConversation<'a> {
 pub(super) fn text(
     view: &View<'_>,
     own: &NewConversation<'_>,
+    scope: Option<&Scope>,
     unread: u64,
 ) -> Result<String, Fault> {
     let machines = Machines::load(view)?;
     let mut all = conversations::peers(view, None, usize::MAX)?;
     all.retain(|row| own.previous.is_none_or(|previous| previous.id != row.id));
+    if let Some(scope) = scope {
+        all.iter_mut().try_for_each(|row| scope.redact_agent(view, row))?;
+    }
     let name = match (caller_row(view, own.id)?, own.previous) {
         (Some(row), Some(previous)) if conversations::takes_name(&row, previous) => {
             expected_address(&previous.name, own.node, &all, &machines)
@@ -78,7 +82,14 @@ pub(super) fn text(
         );
     }
 
-    let principles = principles::of_folder(view, own.cwd)?;
+    // Lessons come from tasks, and the client of a token can claim any folder.
+    let principles = match scope.filter(|_| token_of(own.id).is_some()) {
+        Some(scope) => match scope.repository_at(own.cwd) {
+            Some(name) => principles::of_folder(view, &format!("/{name}"))?,
+            None => Vec::new(),
+        },
+        None => principles::of_folder(view, own.cwd)?,
+    };
     if !own.is_known && !principles.is_empty() {
         lines.push("Lessons from this project's finished tasks:".to_owned());
         lines.extend(principles.iter().map(|text| format!("- {}", quoted(text))));

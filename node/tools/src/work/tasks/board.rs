@@ -85,7 +85,7 @@ pub(crate) async fn create(
         approver: input.approver,
         needs: parse_dependencies(&input.depends_on)?,
         // Otherwise the scheduler would give a token's task to any agent that is listening.
-        is_risky: input.risk == Some(Risk::High) || call.has_agent_token,
+        is_risky: input.risk == Some(Risk::High) || call.scope.is_some(),
         project: names::composed(&project.unwrap_or_default()),
         room: room.filter(|room| room != nexus_contract::chat::GLOBAL),
         lease_ticks: input.lease.map(|given| parse_duration(call, "lease", &given)).transpose()?,
@@ -126,7 +126,7 @@ fn created(
     };
     let task = to_task(state, &row)?;
     let mut message = describe_new(state, &row, &task)?;
-    message.extend(same_target.map(duplicate_note));
+    message.extend(duplicate_note(state, call, *same_target)?);
     let task_id = id.to_string();
     let status = task.status;
     Ok(Ok(CreateTaskOutput { task_id, status, message, task, existing: false }))
@@ -162,7 +162,7 @@ pub(crate) async fn board(
         let query = |view: &View<'_>, _: &Reply| {
             let state = &BoardView::new(view, context);
             let is_scheduled = input.scheduled == Some(true);
-            if is_scheduled { schedules::list(state, call) } else { list(state) }.map(Ok)
+            if is_scheduled { schedules::list(state, call) } else { list(state, call) }.map(Ok)
         };
         return context.write_and_read(call, None, query).await;
     }
@@ -369,12 +369,12 @@ pub(super) fn awaits_pull_request(task: &tasks::Task) -> bool {
     task.stage() == Stage::Done && task.has_open_pull_request()
 }
 
-fn list(state: &BoardView<'_>) -> Result<BoardOutput, Fault> {
+fn list(state: &BoardView<'_>, call: &Call<'_>) -> Result<BoardOutput, Fault> {
     let mut tasks = Vec::new();
     let mut more_in = Vec::new();
     for stage in LISTED {
         let limit = if stage == Stage::Done { DONE_MAX } else { STAGE_MAX };
-        let page = stage_page(state, stage, limit)?;
+        let page = stage_page(&call.visible(state), stage, limit)?;
         tasks.extend(to_tasks(state, &page.tasks)?);
         more_in.extend(page.more.then(|| view::stage(stage)));
     }

@@ -66,6 +66,11 @@ pub fn folder_task(folder: &str) -> Option<TaskId> {
     task_number(&workspace_name(folder)?)
 }
 
+/// Like [`folder_task`], but also for the workspace of a task's first review.
+pub(crate) fn folder_subject(folder: &str) -> Option<TaskId> {
+    task_number(workspace_name(folder)?.split_once('-')?.1)
+}
+
 /// Returns the conversation that a name, `NAME@MACHINE` or a task addresses. Only a task's owner
 /// may be offline.
 ///

@@ -40,7 +40,7 @@ pub enum TokenCommand {
 }
 
 /// The settings of a token.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct TokenSpec {
     /// Its name, which its agents carry.
     #[n(0)]
@@ -57,6 +57,9 @@ pub struct TokenSpec {
     /// The repositories whose tasks its agents may claim, clone and push.
     #[n(4)]
     pub repos: Option<Vec<RepoId>>,
+    /// The named rooms that its agents may read and join.
+    #[n(5)]
+    pub rooms: Option<Vec<String>>,
 }
 
 impl TokenCommand {

@@ -25,8 +25,8 @@ impl Sequence {
                 let now = clock::clock(&self.state).ok()?.at;
                 let expires_at = self.random.chance(50).then_some(now.saturating_add(3_600_000));
                 let hash = format!("{:064x}", self.random.below(1_000_000));
-                let repos = None;
-                TokenCommand::Create(TokenSpec { name, hash, allows_lan: true, expires_at, repos })
+                let spec = TokenSpec { name, hash, expires_at, ..TokenSpec::default() };
+                TokenCommand::Create(TokenSpec { allows_lan: true, ..spec })
             }
             3 => TokenCommand::Revoke { name },
             4 => TokenCommand::Listen { addresses: vec!["192.0.2.1:5691".into()] },

@@ -15,7 +15,13 @@ pub(super) fn command() -> BoxedStrategy<TokenCommand> {
     prop_oneof![
         (or_text("ci"), hash, any::<bool>(), option::of(any::<u64>())).prop_map(
             |(name, hash, allows_lan, expires_at)| {
-                TokenCommand::Create(TokenSpec { name, hash, allows_lan, expires_at, repos: None })
+                TokenCommand::Create(TokenSpec {
+                    name,
+                    hash,
+                    allows_lan,
+                    expires_at,
+                    ..TokenSpec::default()
+                })
             }
         ),
         or_text("ci").prop_map(|name| TokenCommand::Revoke { name }),

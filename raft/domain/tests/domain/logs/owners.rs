@@ -165,7 +165,7 @@ pub(crate) fn stored(digit: &str) -> Stored {
 pub(crate) fn token(name: &str, digit: &str) -> TokenSpec {
     let name = name.into();
     let hash = digit.repeat(64);
-    TokenSpec { name, hash, allows_lan: false, expires_at: None, repos: None }
+    TokenSpec { name, hash, ..TokenSpec::default() }
 }
 
 /// Returns a request to hold the repository, without agents.

@@ -30,7 +30,13 @@ fn calls() -> Vec<Call> {
         let name = name.into();
         let hash = digit.repeat(64);
         let allows_lan = expires_at.is_some();
-        by_node(TokenCommand::Create(TokenSpec { name, hash, allows_lan, expires_at, repos: None }))
+        by_node(TokenCommand::Create(TokenSpec {
+            name,
+            hash,
+            allows_lan,
+            expires_at,
+            ..TokenSpec::default()
+        }))
     };
     let register = |id: &'static str| {
         let client = Client::Claude;

@@ -9,6 +9,7 @@ use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::Status;
 use crate::work::tasks::model::{Task, Workflow};
 use crate::work::token_access;
+use crate::work::token_scope::Scope;
 
 pub(crate) fn is_idle(row: &CallerRow) -> bool {
     row.status == Status::Listening
@@ -28,6 +29,11 @@ pub(crate) fn suits(
         || work.former.contains(&row.id)
         || !is_in_project(&row.cwd, &work.project)
         || token_access::refuse_task(state, &row.id, work)?.is_some()
+    {
+        return Ok(false);
+    }
+    if let Some(scope) = Scope::of_caller(state, &row.id)?
+        && !scope.sees_task(state, task)?
     {
         return Ok(false);
     }
