@@ -2,7 +2,8 @@
 //!
 //! A request goes to the node that answered last, through a Unix socket or TLS. If that node
 //! refuses the connection, stops, falls silent or has no quorum, the same bytes go to another node;
-//! the request id makes that safe. Everything here blocks, because hooks have no runtime.
+//! the request id makes that safe. A node of another owner names one of the token's owner, to which
+//! the client then moves. Everything here blocks, because hooks have no runtime.
 //!
 //! - `dial` connects by one route, with `proxy` and `tls`.
 //! - `race` tries several routes at once, and asks `mdns` for more.

@@ -24,6 +24,8 @@ use crate::wire::{WireLogId, WireVote};
 pub(crate) const KIND_APPEND: u8 = 1;
 /// The first byte of a long stream that is passed to the application.
 pub(crate) const KIND_APPLICATION: u8 = 16;
+/// The first byte of a long stream that carries a request of an agent token's client.
+pub(crate) const KIND_TOKEN: u8 = 17;
 
 /// A request on a short stream.
 #[derive(Debug, Encode, Decode)]

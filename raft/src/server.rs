@@ -16,7 +16,7 @@ use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
 use crate::core::Core;
 use crate::jobs::conversion::old_releases::is_old_read;
 use crate::messages::{
-    Answer, Call, KIND_APPEND, KIND_APPLICATION, WireAppend, WireStreamAnswer, failed,
+    Answer, Call, KIND_APPEND, KIND_APPLICATION, KIND_TOKEN, WireAppend, WireStreamAnswer, failed,
     failed_permanently,
 };
 use crate::peers::history::Sender;
@@ -106,8 +106,8 @@ impl Handler for Server {
                 tracing::debug!(from = from.0, "stream: {refusal}");
             } else if kind == KIND_APPEND && lane == Lane::Log {
                 serve_append(&core, sender, duplex).await;
-            } else if kind == KIND_APPLICATION && lane == Lane::Snapshot {
-                core.serve_stream(from, duplex).await;
+            } else if matches!(kind, KIND_APPLICATION | KIND_TOKEN) && lane == Lane::Snapshot {
+                core.serve_stream(from, kind, duplex).await;
             } else {
                 tracing::warn!(from = from.0, kind, "stream: of an unknown kind, closed");
             }

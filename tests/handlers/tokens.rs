@@ -1,5 +1,6 @@
 //! Agent tokens: their life cycle, and their use on other nodes. The submodules test their limits.
 
+mod colleagues;
 mod identity;
 mod permissions;
 mod repositories;

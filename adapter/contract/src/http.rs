@@ -355,6 +355,9 @@ pub struct AgentNodes {
     /// The TLS listeners of all members as `HOST:PORT`, those of the answering node first. Empty if
     /// the token works only on Unix sockets.
     pub addresses: Vec<String>,
+    /// The listener of a machine of the token's owner, if the answering node relays to that one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preferred: Option<String>,
 }
 
 /// The node's liveness, answered without asking other nodes.

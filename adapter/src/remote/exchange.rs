@@ -247,6 +247,11 @@ impl Exchange<'_> {
         let listed = body.and_then(|body| serde_json::from_slice::<AgentNodes>(&body).ok());
         cache.update(|known| match listed.filter(|listed| !listed.addresses.is_empty()) {
             Some(listed) => {
+                // A node that relays sees the direct messages, so the client goes around it. If
+                // that address fails, the next request returns here.
+                if listed.preferred.is_some() {
+                    known.current = listed.preferred;
+                }
                 known.learned = listed.addresses.into_iter().take(LEARNED_MAX).collect();
                 known.fresh = Period::starting_now(LIST_INTERVALS.0);
             }

@@ -106,6 +106,25 @@ fn held_request_moves_to_a_learned_node_when_its_node_freezes() {
 }
 
 #[test]
+fn client_moves_to_the_owners_node_and_returns_if_that_fails() {
+    let authority = Authority::new();
+    let colleague = authority.node();
+    let owner = authority.node();
+    colleague.list(&[&colleague, &owner]);
+    colleague.prefer(&owner);
+    let remote = client(&authority, &[&colleague], None);
+    // A busy machine may miss the short timeout for the list, or the head start of the owner.
+    assert!((0..100).any(|_| {
+        remote.cache.update(|known| known.fresh = Default::default());
+        post(&remote, true).unwrap();
+        owner.requests().iter().any(|request| request.contains(BODY))
+    }));
+
+    owner.set(Mode::Crashing);
+    assert_eq!(post(&remote, true).unwrap().response.status, 200);
+}
+
+#[test]
 fn request_without_an_id_is_never_sent_twice() {
     let authority = Authority::new();
     let folder = tempfile::tempdir().unwrap();

@@ -53,7 +53,9 @@ pub async fn create(context: &Context, request: &TokenRequest) -> Result<NewToke
     let rooms = request.rooms.iter().map(|room| room.trim_start_matches('#').to_ascii_lowercase());
     let rooms = Some(rooms.collect::<Vec<_>>()).filter(|rooms| !rooms.is_empty());
     let allows_lan = request.lan;
-    let spec = TokenSpec { name: name.clone(), hash, allows_lan, expires_at, repos, rooms };
+    let chain_end = tokens::chain_end(&secret);
+    let spec =
+        TokenSpec { name: name.clone(), hash, allows_lan, expires_at, repos, rooms, chain_end };
     agent_tokens::propose(context, CREATE, TokenCommand::Create(spec)).await?;
     let channel = if request.lan { Channel::Lan } else { Channel::Socket };
     if let Err(error) = agent_tokens::wait_until_open(context, channel).await {
@@ -131,6 +133,15 @@ pub fn addresses(context: &Context) -> Result<Vec<String>, ApiError> {
     let mut all = read_local(context, listeners)?;
     all.sort_by_key(|listener| (listener.node != context.cluster.node(), !listener.is_up));
     Ok(all.into_iter().filter_map(|listener| listener.addresses).flatten().collect())
+}
+
+/// Returns the best address of a machine's TLS listener, if it has one.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn address_of(context: &Context, node: NodeId) -> Result<Option<String>, ApiError> {
+    let addresses = read_local(context, |view| tokens::listener(view, node))?;
+    Ok(addresses.into_iter().flatten().next())
 }
 
 /// Returns whether a token for the LAN is valid, as far as this node knows.

@@ -6,12 +6,13 @@
 //!
 //! A request is authenticated as a [`Bearer`] (`bearer.rs`). Its claims are then rewritten, so that
 //! they can only name the token's own conversations (`claims.rs`). `failover.rs` moves such a
-//! conversation to the node that its client uses. The routes are in `node/http/src/agents.rs`, and
-//! the rules for tools in `node/tools/src/token_rules.rs`.
+//! conversation to the node that serves its client, which `hosts.rs` chooses. The routes are in
+//! `node/http/src/agents.rs`, and the rules for tools in `node/tools/src/token_rules.rs`.
 
 mod bearer;
 mod claims;
 mod failover;
+mod hosts;
 mod local;
 
 use std::path::{Path, PathBuf};

@@ -2,9 +2,11 @@
 //!
 //! It has a router of its own, so a route of the main API is refused here unless it is added. Every
 //! request needs an agent token; the node's token is not accepted. `nexus_node_core::agent_tokens`
-//! decides as whom a request acts.
+//! decides as whom a request acts. `relay` passes it on if this node lacks the key of the token's
+//! direct messages.
 
 mod listeners;
+mod relay;
 mod task_code;
 
 use std::any::Any;
@@ -12,7 +14,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex};
 
-use axum::body::Bytes;
+use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{ConnectInfo, DefaultBodyLimit, Request, State};
 use axum::http::header::{AUTHORIZATION, CONNECTION};
@@ -29,6 +31,7 @@ use nexus_contract::http::{
     PATH_READINGS, PATH_TOOLS, PATH_WAIT, PrintedReadings, ToolAnswer, ToolCall, ToolList,
 };
 use nexus_contract::limits::{BODY_BYTES_MAX, CALL_BYTES_MAX};
+use nexus_contract::tokens::PATH_TASK_CODE;
 use nexus_contract::{ApiError, CONTRACT_VERSION, ErrorCode, Reason, ToolSpec};
 use nexus_node_admin::tokens;
 use nexus_node_config::Config;
@@ -45,6 +48,9 @@ use crate::{BodyLimits, Limiter, Shared, guard, health, hook, readings};
 /// The rate of a token as a multiple of a caller's. All of its agents share it, for calls and
 /// hooks.
 const CALLERS_PER_TOKEN: u32 = 5;
+
+/// The paths that one node must serve for a client, because they share the state of its agents.
+const RELAYED_PATHS: [&str; 5] = [PATH_CALL, PATH_MCP, PATH_HOOK, PATH_WAIT, PATH_READINGS];
 
 type Answer<T> = Result<Json<T>, ErrorResponse>;
 
@@ -115,9 +121,7 @@ impl AgentServer {
             return Err(ApiError::new(ErrorCode::Stopping, text).with_retry_after(1));
         }
         let context = self.context();
-        let given = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
-        let secret = given.and_then(guard::bearer_token).unwrap_or_default();
-        let bearer = Bearer::authenticate(context, secret, channel).await?;
+        let bearer = Bearer::authenticate(context, secret_of(headers), channel).await?;
         // Each idle waiter checks the node's health, which must not use up the rate for calls.
         if path != PATH_HEALTH {
             self.limiter.take(bearer.key(), Ipv4Addr::LOCALHOST.into())?;
@@ -147,10 +151,46 @@ impl AgentServer {
         let response = tokio::select! {
             biased;
             error = bearer.ended(self.context()) => return Err(error),
-            response = next.run(Request::from_parts(parts, body)) => response,
+            response = self.route(&bearer, Request::from_parts(parts, body), next) => response?,
         };
         bearer.check(self.context())?;
         Ok(response)
+    }
+
+    /// Runs a request on a machine that has the key of its token's direct messages, or else here.
+    async fn route(
+        &self,
+        bearer: &Bearer,
+        request: Request,
+        next: Next,
+    ) -> Result<Response, ApiError> {
+        let context = self.context();
+        let Some(hosts) = bearer.hosts_with_key(context)? else {
+            return Ok(next.run(request).await);
+        };
+        let (parts, mut body) = request.into_parts();
+        if parts.extensions.get::<relay::Relayed>().is_some() {
+            return Ok(relay::LACKS_KEY.into_response());
+        }
+
+        let path = parts.uri.path();
+        let is_relayed = parts.method == Method::POST && RELAYED_PATHS.contains(&path);
+        if is_relayed && !hosts.is_empty() {
+            let bytes = to_bytes(body, CALL_BYTES_MAX).await.map_err(|_error| {
+                let text = format!("body is incomplete, or over {CALL_BYTES_MAX} bytes: send less");
+                ApiError::new(ErrorCode::TooLarge, text)
+            })?;
+            let forwarding = Box::pin(relay::forward(context, &hosts, &parts, &bytes));
+            if let Some(response) = forwarding.await? {
+                return Ok(response);
+            }
+            body = Body::from(bytes);
+        }
+
+        if is_relayed || (path.starts_with(PATH_TASK_CODE) && path.contains("/push/")) {
+            bearer.host_here(context, secret_of(&parts.headers)).await?;
+        }
+        Ok(next.run(Request::from_parts(parts, body)).await)
     }
 
     fn mcp_server(&self, bearer: Bearer) -> Arc<Mcp> {
@@ -166,6 +206,12 @@ impl AgentServer {
         servers.insert(bearer.key().to_owned(), (bearer, Arc::clone(&server)));
         server
     }
+}
+
+/// Returns the secret that a request shows; empty if it has none.
+fn secret_of(headers: &HeaderMap) -> &str {
+    let given = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
+    given.and_then(guard::bearer_token).unwrap_or_default()
 }
 
 /// Serves a request after its checks, and counts it in the metrics.
@@ -247,6 +293,8 @@ async fn wait(
         answer = node.delivery.wait(call) => Ok(Json(answer?)),
         // No news reaches a node without a quorum, so the client has to wait elsewhere.
         error = bearer.cut_off(&node.context) => Err(ErrorResponse(error)),
+        // The client's next poll is relayed, and gets the direct messages that have waited.
+        () = bearer.wait_for_host_with_key(&node.context) => Ok(Json(WaitAnswer::default())),
         () = node.wait_for_stop() => Ok(Json(WaitAnswer::default())),
     }
 }
@@ -276,9 +324,13 @@ async fn list_nodes(
     State(server): State<Arc<AgentServer>>,
     Extension(bearer): Extension<Bearer>,
 ) -> Answer<AgentNodes> {
-    let addresses =
-        if bearer.allows_lan() { tokens::addresses(server.context())? } else { Vec::new() };
-    Ok(Json(AgentNodes { addresses }))
+    if !bearer.allows_lan() {
+        return Ok(Json(AgentNodes::default()));
+    }
+    let context = server.context();
+    let host = bearer.hosts_with_key(context)?.into_iter().flatten().next();
+    let preferred = host.map(|host| tokens::address_of(context, host)).transpose()?.flatten();
+    Ok(Json(AgentNodes { addresses: tokens::addresses(context)?, preferred }))
 }
 
 async fn show_health(State(server): State<Arc<AgentServer>>) -> Json<Health> {

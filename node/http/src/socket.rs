@@ -179,6 +179,11 @@ impl UnwrittenResponses {
         nexus_rt::lock(&self.0).push(delivery);
     }
 
+    /// Records that all responses so far have reached the client.
+    pub(crate) fn mark_written(&self) {
+        self.take().into_iter().for_each(DeliveryGuard::written);
+    }
+
     fn take(&self) -> Vec<DeliveryGuard> {
         std::mem::take(&mut *nexus_rt::lock(&self.0))
     }
@@ -226,6 +231,17 @@ pub struct ClientConnection {
 }
 
 impl ClientConnection {
+    /// Returns the info for a request that another node has relayed, which has no socket here.
+    pub(crate) fn relayed() -> Self {
+        Self {
+            address: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
+            unwritten: UnwrittenResponses::default(),
+            active: ActiveRequests::default(),
+            admission: Arc::default(),
+            is_phone: false,
+        }
+    }
+
     /// Records that the client has shown a valid token, so that its connection is never evicted.
     pub(crate) fn mark_authenticated(&self) {
         self.admission.authenticate();
@@ -282,7 +298,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(Pin::new(&mut self.stream).poll_flush(context))?;
         // hyper flushes the connection when it has written all that it holds.
-        self.unwritten.take().into_iter().for_each(DeliveryGuard::written);
+        self.unwritten.mark_written();
         Poll::Ready(Ok(()))
     }
 

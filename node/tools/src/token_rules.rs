@@ -14,7 +14,9 @@ use nexus_contract::board::{self, Board};
 use nexus_contract::catalog::ToolSet;
 use nexus_contract::conversations::SetProfile;
 use nexus_contract::decisions::{self, Decide};
+use nexus_contract::mail;
 use nexus_contract::meetings::JoinMeeting;
+use nexus_contract::receipts::Receipts;
 use nexus_contract::rooms::{self, Rooms};
 use nexus_contract::tasks::{CancelTask, CreateTask, TaskStatus, UpdateTask};
 use nexus_contract::tool::Tool as _;
@@ -52,6 +54,11 @@ pub(crate) async fn check(
 /// Refuses the actions that no token may take.
 async fn check_action(rules: Rules<'_>, call: &Call<'_>, args: Value) -> Result<(), ApiError> {
     match call.tool {
+        mail::Send::NAME
+        | mail::Reply::NAME
+        | mail::Broadcast::NAME
+        | mail::Read::NAME
+        | Receipts::NAME => rules.bearer.check_key(rules.context),
         SetProfile::NAME => {
             let name = validate::input::<SetProfile>(args)?.input.name;
             allow(name.is_none(), "rename its agent: leave out name")

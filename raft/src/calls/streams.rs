@@ -12,13 +12,13 @@ use nexus_rt::error_chain;
 
 use crate::core::Core;
 use crate::core::ask_handler::{AskError, StreamHandler};
-use crate::messages::KIND_APPLICATION;
+use crate::messages::KIND_TOKEN;
 use crate::transport::{Duplex, Lane};
 
 impl Core {
     /// Passes another member's application stream to the handler.
-    pub(crate) async fn serve_stream(&self, from: NodeId, mut duplex: Duplex) {
-        let handler = self.stream_handler_for(from);
+    pub(crate) async fn serve_stream(&self, from: NodeId, kind: u8, mut duplex: Duplex) {
+        let handler = self.stream_handler_for(from, kind);
         let refusal = handler.as_ref().err().copied().unwrap_or_default();
         if duplex.sender.send(Bytes::from_static(refusal.as_bytes())).await.is_ok()
             && let Ok(handler) = handler
@@ -27,12 +27,18 @@ impl Core {
         }
     }
 
-    fn stream_handler_for(&self, from: NodeId) -> Result<Arc<dyn StreamHandler>, &'static str> {
+    fn stream_handler_for(
+        &self,
+        from: NodeId,
+        kind: u8,
+    ) -> Result<Arc<dyn StreamHandler>, &'static str> {
         // The snapshot lane also admits nodes whose admission has not been applied here.
         if !matches!(self.state.query(|view| cluster::member(view, from)), Ok(Some(_))) {
             return Err("it does not know this machine yet");
         }
-        self.handlers.stream().ok_or("it has not started yet")
+        let handler =
+            if kind == KIND_TOKEN { self.handlers.token() } else { self.handlers.stream() };
+        handler.ok_or("it has not started yet")
     }
 
     /// Opens an application stream, and waits until the member has accepted it.
@@ -42,10 +48,11 @@ impl Core {
     pub(crate) async fn open_stream(
         &self,
         node: NodeId,
+        kind: u8,
         timeout: Duration,
     ) -> Result<Duplex, AskError> {
         let opening = async {
-            let opened = self.transport.open(node, Lane::Snapshot, KIND_APPLICATION, timeout).await;
+            let opened = self.transport.open(node, Lane::Snapshot, kind, timeout).await;
             accepted(opened.map_err(|error| AskError::Failed(error_chain(&error)))?).await
         };
         let late = |_elapsed| Err(AskError::Failed("it did not answer in time".to_owned()));

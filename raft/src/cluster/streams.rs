@@ -8,6 +8,7 @@ use nexus_rt::boxed;
 
 use crate::cluster::Cluster;
 use crate::core::ask_handler::{AskError, StreamHandler};
+use crate::messages::{KIND_APPLICATION, KIND_TOKEN};
 use crate::transport::Duplex;
 
 impl Cluster {
@@ -23,6 +24,24 @@ impl Cluster {
     /// why it did not accept the stream.
     #[boxed]
     pub async fn open_stream(&self, node: NodeId, timeout: Duration) -> Result<Duplex, AskError> {
-        self.core.open_stream(node, timeout).await
+        self.core.open_stream(node, KIND_APPLICATION, timeout).await
+    }
+
+    /// Sets the handler for the requests of agent tokens that other members relay. Called once.
+    pub fn set_token_handler(&self, handler: Arc<dyn StreamHandler>) {
+        self.core.handlers.set_token(handler);
+    }
+
+    /// Like [`Self::open_stream`], to the member's handler for agent tokens.
+    ///
+    /// # Errors
+    /// Same as [`Self::open_stream`].
+    #[boxed]
+    pub async fn open_token_stream(
+        &self,
+        node: NodeId,
+        timeout: Duration,
+    ) -> Result<Duplex, AskError> {
+        self.core.open_stream(node, KIND_TOKEN, timeout).await
     }
 }

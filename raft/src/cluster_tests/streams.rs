@@ -9,6 +9,7 @@ use nexus_domain::NodeId;
 use super::TIMEOUT;
 use super::world::World;
 use crate::calls::streams::accepted;
+use crate::messages::KIND_APPLICATION;
 use crate::transport::{Duplex, Lane};
 use crate::{AskError, StreamHandler};
 
@@ -30,11 +31,11 @@ impl StreamHandler for Echo {
 #[tokio::test(flavor = "multi_thread")]
 async fn stream_reaches_the_handler_once_it_is_set() {
     let (world, two, _three) = World::of_three().await;
-    let early = two.core.open_stream(world.one.id(), TIMEOUT).await.unwrap_err();
+    let early = two.core.open_stream(world.one.id(), KIND_APPLICATION, TIMEOUT).await.unwrap_err();
     assert_eq!(early, AskError::Failed("it has not started yet".to_owned()));
 
     world.one.core.handlers.set_stream(Arc::new(Echo));
-    let mut stream = two.core.open_stream(world.one.id(), TIMEOUT).await.unwrap();
+    let mut stream = two.core.open_stream(world.one.id(), KIND_APPLICATION, TIMEOUT).await.unwrap();
     assert_eq!(stream.receiver.recv().await, Some(Ok(two.id().to_string().into())));
     stream.sender.send(Bytes::from_static(b"pack")).await.unwrap();
     stream.sender.finish();

@@ -44,6 +44,7 @@ pub trait StreamHandler: Debug + Send + Sync {
 pub(crate) struct Handlers {
     ask: OnceLock<Arc<dyn AskHandler>>,
     stream: OnceLock<Arc<dyn StreamHandler>>,
+    token: OnceLock<Arc<dyn StreamHandler>>,
 }
 
 impl Handlers {
@@ -55,6 +56,16 @@ impl Handlers {
     /// Sets the handler for streams, unless there is one.
     pub(crate) fn set_stream(&self, handler: Arc<dyn StreamHandler>) {
         self.stream.set(handler).ok();
+    }
+
+    /// Sets the handler for the requests of agent tokens, unless there is one.
+    pub(crate) fn set_token(&self, handler: Arc<dyn StreamHandler>) {
+        self.token.set(handler).ok();
+    }
+
+    /// Returns the handler for agent tokens; `None` while the application is starting.
+    pub(crate) fn token(&self) -> Option<Arc<dyn StreamHandler>> {
+        self.token.get().map(Arc::clone)
     }
 
     /// Returns the handler for calls; `None` while the application is starting.

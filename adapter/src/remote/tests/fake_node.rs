@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
-use nexus_contract::http::PATH_NODES;
+use nexus_contract::http::{AgentNodes, PATH_NODES};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_rt::{Clock as _, SystemClock};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
@@ -88,7 +88,7 @@ struct State {
     mode: Mode,
     connections: usize,
     requests: Vec<String>,
-    listed: Vec<String>,
+    listed: AgentNodes,
 }
 
 #[derive(Default)]
@@ -127,7 +127,7 @@ impl Shared {
                 Mode::Refusing(code) => (code.status(), ApiError::new(code, "refused").to_json()),
                 Mode::Answering | Mode::Holding | Mode::Frozen => {
                     let is_list = request.contains(PATH_NODES);
-                    (200, if is_list { json!({"addresses": listed}) } else { json!({}) })
+                    (200, if is_list { json!(listed) } else { json!({}) })
                 }
             };
             let body = body.to_string();
@@ -182,7 +182,12 @@ impl FakeNode {
     /// Sets the nodes that this one lists.
     pub(super) fn list(&self, nodes: &[&Self]) {
         let addresses = nodes.iter().filter_map(|node| node.address.clone());
-        self.shared.change(|state| state.listed = addresses.collect());
+        self.shared.change(|state| state.listed.addresses = addresses.collect());
+    }
+
+    /// Sets the node that this one relays to.
+    pub(super) fn prefer(&self, node: &Self) {
+        self.shared.change(|state| state.listed.preferred.clone_from(&node.address));
     }
 
     pub(super) fn requests(&self) -> Vec<String> {

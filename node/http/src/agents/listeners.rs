@@ -26,7 +26,7 @@ use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::AgentServer;
+use super::{AgentServer, relay};
 use crate::socket::limits::{ConnectionLimits, TOKEN_CONNECTIONS_DEFAULT};
 use crate::socket::{ClientConnection, HttpListener, SocketListener};
 use crate::tls::{self, TlsListener};
@@ -40,6 +40,7 @@ impl AgentServer {
     /// Opens and closes the listeners, until the node stops.
     #[boxed]
     pub async fn run(self: Arc<Self>) {
+        self.context().cluster.set_token_handler(Arc::new(relay::Handler(Arc::downgrade(&self))));
         let work = async { tokio::join!(self.serve_socket(), self.follow_lan_tokens()) };
         self.shared.node.stopping.run_until_cancelled(Box::pin(work)).await;
     }

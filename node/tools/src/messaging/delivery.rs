@@ -32,7 +32,7 @@ use nexus_domain::command::Status;
 use nexus_domain::conversations::{CallerRow, caller_row};
 use nexus_domain::pauses::Work;
 use nexus_domain::questions::Question;
-use nexus_domain::{Command, agents, mail, tasks};
+use nexus_domain::{Command, agents, mail, tasks, tokens};
 use nexus_node_core::agent_tokens::LocalTokens;
 use nexus_node_core::hook::{self, Kind, ParsedHook};
 use nexus_node_core::outbox::Outbox;
@@ -424,7 +424,10 @@ impl Delivery {
             let is_here = holder.is_none_or(|holder| holder.node == self.cluster.node());
             let outbox = &self.outbox;
             let node = self.cluster.node();
-            is_here.then(|| News::load(view, outbox, node, id, &announced, moved_at)).transpose()
+            let news = is_here.then(|| News::load(view, outbox, node, id, &announced, moved_at));
+            // Messages and notices wait for a machine that can decrypt them.
+            let is_foreign = tokens::is_foreign(view, id, node)?;
+            Ok(news.transpose()?.map(|news| if is_foreign { news.of_meetings() } else { news }))
         });
         Some((news.ok()??, revision, turns))
     }

@@ -9,6 +9,7 @@
 //! is how a secret is rotated.
 
 mod callers;
+mod hosts;
 pub(crate) mod tables;
 
 use alloc::format;
@@ -27,6 +28,8 @@ pub(crate) use crate::conversation::tokens::callers::{
 pub use crate::conversation::tokens::callers::{
     caller_id, conversation_of_process, online_agents, token_of,
 };
+pub(crate) use crate::conversation::tokens::hosts::add_host;
+pub use crate::conversation::tokens::hosts::{chain_end, is_foreign};
 use crate::conversation::tokens::tables::{TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES, TOKENS};
 use crate::conversation::{chat, conversations, people, profiles};
 use crate::kernel::alarms::{self, Alarm};
@@ -64,6 +67,9 @@ pub struct Token {
     /// The time of its revocation.
     #[n(4)]
     pub revoked_at: Option<u64>,
+    /// The machines of other owners that may act for it, each with the proof that it has shown.
+    #[n(5)]
+    pub hosts: Option<Vec<(NodeId, String)>>,
 }
 
 impl Token {
@@ -149,6 +155,9 @@ pub(crate) fn check_spec(context: &Context<'_>, spec: &TokenSpec) -> Result<(), 
     if !is_hex || hash.len() != HASH_DIGITS || TOKENS.has(context.state, hash)? {
         return Err(Rejection::invalid("hash", "must be the SHA-256 of a new secret").into());
     }
+    if spec.chain_end.as_ref().is_some_and(|end| end.len() != HASH_DIGITS) {
+        return Err(Rejection::invalid("chainEnd", "must be a SHA-256 hash").into());
+    }
     if let Some(millis) = *expires_at {
         let at = alarms::resolve_time(context.now, TimeSpec { millis, is_from_now: false });
         if !at.is_ok_and(|at| at > context.now.at) {
@@ -192,7 +201,8 @@ pub(crate) fn create(context: &mut Context<'_>, spec: &TokenSpec) -> Result<(), 
     let number = context.index;
     let node = context.node;
     let created_at = context.now.at;
-    let token = Token { number, spec: spec.clone(), node, created_at, revoked_at: None };
+    let token =
+        Token { number, spec: spec.clone(), node, created_at, revoked_at: None, hosts: None };
     TOKENS.put(context.state, &spec.hash, &token)?;
     TOKEN_NAMES.put(context.state, &spec.name, &spec.hash)?;
     alarms::set(context, Alarm::Token, number, None, token.alarm_at())?;

@@ -27,8 +27,7 @@ use crate::protocol::command::{
 };
 use crate::protocol::entry::Actor;
 use crate::protocol::rejection::Rejection;
-use crate::work::token_scope::Scope;
-use crate::work::{repos, tasks};
+use crate::work::{repos, tasks, token_access};
 
 pub(crate) use crate::work::senders::approvers::{can_review, check_approvers, includes_machine};
 pub(crate) use crate::work::senders::erasing::tell_of_purge;
@@ -53,7 +52,7 @@ const FOR_TEMPORARY: &[&str] = &[
     "started", "describe", "remove", "claim_owner", "set_owner",
     "update_keys",
     "transition", "report", "replace_session", "set_turn_limit",
-    "token_listen", "token_bind_process",
+    "token_listen", "token_bind_process", "token_add_host",
     "agents_allow", "agents_permit", "agents_allow_for", "agents_deny", "profile_trust",
     "approval_ask", "approval_answer", "approval_close", "run_began", "run_ended", "session_move",
     "consent_trust", "consent_answer", "consent_trust_person", "consent_ask_head",
@@ -113,13 +112,8 @@ pub(crate) fn refusal(
         let what = format!("an agent token cannot {action}; ask a person");
         return Ok(Some(Rejection::forbidden(what)));
     }
-    if let Actor::Caller(id) = context.actor
-        && let Some(scope) = Scope::of_caller(context.state, id)?
-        && scope.excludes(context.state, id, command)?
-    {
-        let what = "an agent token cannot use a task, room or meeting that it was not given; ask a \
-                    person";
-        return Ok(Some(Rejection::forbidden(what)));
+    if let Some(refusal) = token_access::refusal(context, command)? {
+        return Ok(Some(refusal));
     }
     // In this order, messages need no lookup of their machine.
     if let Some(action) = denied_to_temporary(context, command)?

@@ -14,11 +14,14 @@ use crate::conversation::tokens::{self, by_name, token_of};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::tokens::{TokenCommand, TokenSpec};
+use crate::protocol::command::{Command, RepoCommand};
+use crate::protocol::entry::Actor;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::work::consent;
 use crate::work::repos::{self, Repository};
 use crate::work::tasks::{Stage, Workflow};
+use crate::work::token_scope::Scope;
 
 /// The maximum number of repositories of a token.
 const REPOS_MAX: usize = 32;
@@ -41,8 +44,48 @@ pub(crate) fn run(
         TokenCommand::BindProcess { process, conversation } => {
             tokens::bind_process(context, process, conversation)?;
         }
+        TokenCommand::AddHost { name, proof } => tokens::add_host(context, name, proof)?,
     }
     Ok(Reply::Done)
+}
+
+/// Returns the refusal of a command in a token's name, if its machine may not act for that token,
+/// or the token does not see its subject.
+pub(crate) fn refusal(
+    context: &Context<'_>,
+    command: &Command,
+) -> Result<Option<Rejection>, Fault> {
+    let state: &dyn Read = &*context.state;
+    let Some(name) = acting_token(context.actor, command) else { return Ok(None) };
+    let Some(token) = by_name(state, name)? else { return Ok(None) };
+    let is_excluded = || match context.actor {
+        Actor::Caller(id) => Scope::of_token(state, name)?.excludes(state, id, command),
+        Actor::Node => Ok(false),
+    };
+
+    let why = if !token.is_hosted_on(state, context.node)? {
+        "belongs to another machine's owner, and this machine was not shown its secret"
+    } else if matches!(command, Command::Mail(_)) && !token.is_owned_on(state, context.node)? {
+        "can send and read direct messages only through a machine of its owner"
+    } else if is_excluded()? {
+        "does not see this task, room or meeting; ask a person"
+    } else {
+        return Ok(None);
+    };
+    Ok(Some(Rejection::forbidden(format!("token {name}: {why}"))))
+}
+
+/// Returns the name of the token for which a command is proposed.
+fn acting_token<'a>(actor: &'a Actor, command: &'a Command) -> Option<&'a str> {
+    if let Actor::Caller(id) = actor {
+        token_of(id)
+    } else if let Command::Token(TokenCommand::BindProcess { conversation, .. }) = command {
+        token_of(conversation)
+    } else if let Command::Repo(RepoCommand::PushResult { token, .. }) = command {
+        token.as_deref()
+    } else {
+        None
+    }
 }
 
 /// Revokes a token, unless the machine that created it has denied the proposing one.

@@ -37,6 +37,16 @@ pub enum TokenCommand {
         #[n(1)]
         conversation: String,
     },
+    /// Lets the proposing node act for a token of another owner, whose secret it has seen.
+    #[n(4)]
+    AddHost {
+        /// The token's name.
+        #[n(0)]
+        name: String,
+        /// The next one-time password of the token.
+        #[n(1)]
+        proof: String,
+    },
 }
 
 /// The settings of a token.
@@ -60,6 +70,9 @@ pub struct TokenSpec {
     /// The named rooms that its agents may read and join.
     #[n(5)]
     pub rooms: Option<Vec<String>>,
+    /// The end of the chain of one-time passwords that its secret starts.
+    #[n(6)]
+    pub chain_end: Option<String>,
 }
 
 impl TokenCommand {
@@ -70,6 +83,7 @@ impl TokenCommand {
             Self::Revoke { .. } => "token_revoke",
             Self::Listen { .. } => "token_listen",
             Self::BindProcess { .. } => "token_bind_process",
+            Self::AddHost { .. } => "token_add_host",
         }
     }
 }

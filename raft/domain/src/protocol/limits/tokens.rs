@@ -18,3 +18,6 @@ pub const CALLERS_MAX: u64 = 5_000;
 
 /// The number of a token's processes that are remembered. They share one row.
 pub const PROCESSES_MAX: usize = ONLINE_MAX;
+
+/// The number of other owners' machines that can act for a token.
+pub const HOSTS_MAX: usize = 64;

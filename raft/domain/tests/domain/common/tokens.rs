@@ -25,6 +25,7 @@ pub(super) fn command() -> BoxedStrategy<TokenCommand> {
             }
         ),
         or_text("ci").prop_map(|name| TokenCommand::Revoke { name }),
+        (or_text("ci"), text()).prop_map(|(name, proof)| TokenCommand::AddHost { name, proof }),
         vec(or_text("192.0.2.1:5691"), 0..3)
             .prop_map(|addresses| TokenCommand::Listen { addresses }),
         (or_text("a1"), or_text("claude:a~token.ci")).prop_map(|(process, conversation)| {

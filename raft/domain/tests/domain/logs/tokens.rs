@@ -7,7 +7,10 @@ use nexus_domain::command::{Client, Command, ConversationCommand, TokenCommand};
 use super::{Call, base};
 
 /// The number of token commands.
-pub(crate) const COMMANDS: usize = 4;
+pub(crate) const COMMANDS: usize = 5;
+
+/// The SHA-256 of the proof in the log.
+const CHAIN_END: &str = "3138bb9bc78df27c473ecfd1410f7bd45ebac1f59cf3ff9cfe4db77aab7aedd3";
 
 /// Returns a number for each command.
 pub(crate) fn number(command: &TokenCommand) -> usize {
@@ -16,6 +19,7 @@ pub(crate) fn number(command: &TokenCommand) -> usize {
         TokenCommand::Revoke { .. } => 1,
         TokenCommand::Listen { .. } => 2,
         TokenCommand::BindProcess { .. } => 3,
+        TokenCommand::AddHost { .. } => 4,
     }
 }
 
@@ -54,5 +58,13 @@ fn calls() -> Vec<Call> {
         by_node(TokenCommand::BindProcess { process, conversation }),
         by_node(TokenCommand::Revoke { name: "lab".into() }),
         register("claude:a~token.lab"),
+        by_node(TokenCommand::Create(TokenSpec {
+            name: "far".into(),
+            hash: "c".repeat(64),
+            rooms: Some(vec!["dev".into()]),
+            chain_end: Some(CHAIN_END.into()),
+            ..TokenSpec::default()
+        })),
+        by_node(TokenCommand::AddHost { name: "far".into(), proof: "1".repeat(64) }),
     ]
 }
