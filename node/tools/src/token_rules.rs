@@ -5,8 +5,8 @@
 //! or comment on a task. It can claim a task, and submit or release that one. The state machine
 //! checks these calls as it does for any agent.
 //!
-//! A token cannot read documents or projects, so `content/search.rs` leaves them out. `scope` refuses
-//! the tasks, rooms and meetings that it does not see.
+//! A token cannot read documents or projects, so `content/search.rs` leaves them out. `scope`
+//! refuses the tasks, rooms and meetings that it does not see.
 
 mod scope;
 
@@ -152,7 +152,7 @@ impl Rules<'_> {
         )
     }
 
-    /// Refuses to join a hidden room, or one that is not open, since that would create or reopen it.
+    /// Refuses to join a hidden room, or a closed one, since that would create or reopen it.
     async fn check_room(&self, call: &Call<'_>, args: Value) -> Result<(), ApiError> {
         let input = validate::input::<Rooms>(args)?.input;
         if input.action != rooms::Action::Join {

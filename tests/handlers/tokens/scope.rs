@@ -124,6 +124,9 @@ async fn token_answers_a_question_in_a_room_that_it_cannot_read() {
     let read = ci.http().call_as(&agent, "read_messages", read, None).await;
     assert_refused(read, "conflict", CANNOT);
     let answer = json!({"meetingId": "dev", "message": "Yes."});
+    let held = ci.http().call_as(&agent, "send_message", answer.clone(), None).await;
+    let held = held.unwrap_err().to_string();
+    assert!(held.contains("send it again") && !held.contains("done?"), "{held}");
     call(&ci, &agent, "send_message", answer.clone()).await;
     assert_refused(
         ci.http().call_as(&agent, "send_message", answer, None).await,
