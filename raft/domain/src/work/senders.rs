@@ -27,7 +27,7 @@ use crate::protocol::command::{
 };
 use crate::protocol::entry::Actor;
 use crate::protocol::rejection::Rejection;
-use crate::work::{repos, tasks, token_access};
+use crate::work::{repos, tasks};
 
 pub(crate) use crate::work::senders::approvers::{can_review, check_approvers, includes_machine};
 pub(crate) use crate::work::senders::erasing::tell_of_purge;
@@ -111,9 +111,6 @@ pub(crate) fn refusal(
     {
         let what = format!("an agent token cannot {action}; ask a person");
         return Ok(Some(Rejection::forbidden(what)));
-    }
-    if let Some(refusal) = token_access::refusal(context, command)? {
-        return Ok(Some(refusal));
     }
     // In this order, messages need no lookup of their machine.
     if let Some(action) = denied_to_temporary(context, command)?

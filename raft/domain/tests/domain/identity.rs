@@ -1,13 +1,16 @@
 //! A machine acts only as its owner's people and agents, and only they can add it to their own.
 
 use nexus_domain::command::agents::{Grantee, Level};
+use nexus_domain::command::tokens::TokenSpec;
 use nexus_domain::command::{
     AgentCommand, Client, ClusterCommand, Command, ConsentCommand, ConversationCommand,
-    NotificationCommand, TokenCommand,
+    MailCommand, NotificationCommand, TokenCommand,
 };
 use nexus_domain::membership::{self, NewCluster};
 use nexus_domain::migrate::{self, Migration};
-use nexus_domain::{NodeId, Overlay, audit, cluster, codec, conversations, invariants, ownership};
+use nexus_domain::{
+    NodeId, Overlay, audit, cluster, codec, conversations, invariants, ownership, tokens,
+};
 
 use crate::colleagues::{deny, was_told};
 use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners, Sender, TOKEN, WORKER, token};
@@ -86,9 +89,43 @@ fn node_cannot_speak_for_a_colleague() {
 }
 
 #[test]
-fn token_calls_anywhere_but_its_name_stays_with_its_owner() {
+fn colleagues_machine_acts_for_a_token_only_after_it_has_proved_the_secret() {
     let mut owners = start();
-    owners.register((BETA.0, TOKEN.1));
+    let spec = TokenSpec { chain_end: tokens::chain_end("secret"), ..token("ci", "c") };
+    owners.run(ALPHA, Command::Token(TokenCommand::Create(spec.clone())));
+    let agent = (BETA.0, "claude:a~token.ci");
+    let conversation = agent.1.into();
+    let bind = Command::Token(TokenCommand::BindProcess { process: "a1".into(), conversation });
+    let add_host = |proof: &str| {
+        Command::Token(TokenCommand::AddHost { name: "ci".into(), proof: proof.into() })
+    };
+    owners.refuse(agent, register(Client::Claude), "not shown its secret");
+    owners.refuse(BETA, bind.clone(), "not shown its secret");
+    for known in [&spec.hash, spec.chain_end.as_ref().unwrap()] {
+        owners.refuse(BETA, add_host(known), "has not proved");
+    }
+
+    let next_proof = |owners: &Owners, secret: &str| {
+        tokens::by_hash(&owners.store, &spec.hash).unwrap().unwrap().next_proof(secret)
+    };
+    assert_eq!(next_proof(&owners, "guess"), None);
+    let proof = next_proof(&owners, "secret").unwrap();
+    owners.run(BETA, add_host(&proof));
+    owners.register(agent);
+    owners.run(BETA, bind);
+    let take = MailCommand::Take { limit: 1, confirmation: None, is_late: None };
+    owners.refuse(agent, Command::Mail(take), "only through a machine of its owner");
+
+    // The proof is in the log now, and is of no use to a third machine.
+    let third = join_as(&mut owners, "delta", "person:dora");
+    owners.refuse((third.0, ""), add_host(&proof), "has not proved");
+    let next = next_proof(&owners, "secret").unwrap();
+    owners.run((third.0, ""), add_host(&next));
+}
+
+#[test]
+fn name_of_a_token_stays_with_its_owner() {
+    let mut owners = start();
     assert_eq!(owner_of_caller(&owners, TOKEN), ANNA.1);
 
     owners.run(ALPHA, Command::Token(TokenCommand::Revoke { name: "box".into() }));

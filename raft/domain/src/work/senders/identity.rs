@@ -15,11 +15,11 @@ use crate::protocol::command::{
 };
 use crate::protocol::entry::Actor;
 use crate::protocol::rejection::Rejection;
-use crate::work::{agents, tasks};
+use crate::work::{agents, tasks, token_access};
 
 /// Returns the refusal of a machine that acts or reads as another owner's caller.
 ///
-/// An agent token may call through any machine, so do not ask this for a call that has shown one.
+/// An agent token has a rule of its own, so do not ask this for a call that has shown one.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -63,6 +63,10 @@ pub(crate) fn refusal(
         {
             return Ok(Some(refusal));
         }
+    }
+
+    if let Some(refusal) = token_access::refusal(context, command)? {
+        return Ok(Some(refusal));
     }
 
     if let Some(person) = named_person(command) {
