@@ -47,14 +47,7 @@ pub(crate) async fn check_passed(
     // An agent token can answer a question in a room that it may not read.
     let sees_room = |view: &View<'_>| call.scope.map_or(Ok(true), |it| it.sees_room(view, room));
     if !context.cluster.read_local(sees_room).map_err(errors::read_failed)? {
-        // The log now counts the unread posts as shown, so it accepts the next attempt.
-        let text = if *gate == Gate::Unread {
-            "not posted: the room has posts that this agent token cannot read; send it again"
-                .to_owned()
-        } else {
-            advice(*gate)
-        };
-        return Err(ApiError::new(ErrorCode::Conflict, text));
+        return Err(ApiError::new(ErrorCode::Conflict, advice(*gate)));
     }
 
     let from = call.require_caller()?.id.as_str();
