@@ -258,6 +258,11 @@ impl App {
         jobs.spawn("presence", Arc::clone(&node.presence).run(jobs.clone(), jobs.token()));
         jobs.spawn("delivery", Arc::clone(&node.delivery).run(jobs.token()));
         jobs.spawn("outbox", posting::send_queued(node.context.clone(), jobs.token()));
+        jobs.spawn(
+            "resealing",
+            nexus_node_core::resealing::run(node.context.clone(), jobs.token()),
+        );
+        jobs.spawn("search cleanup", Arc::clone(&node.agents.search).clean_up(jobs.token()));
         jobs.spawn("queued actions", posting::send_actions(node.context.clone(), jobs.token()));
         jobs.spawn("rights", Arc::clone(&node.agents.grant_enforcer).run(jobs.token()));
         jobs.spawn("own machines", Arc::clone(&node.agents.own_machines).run(jobs.token()));

@@ -34,6 +34,7 @@ mod newer_n2n;
 mod node;
 mod notifications;
 mod outbox;
+mod private_mail;
 mod problems;
 mod profiles;
 mod projects;

@@ -83,7 +83,7 @@ const README: &str = "\
 
 - `chat.md`, `chat.json` — the global chat
 - `meetings/` — each meeting with its members, decisions and messages
-- `direct-messages.md`, `direct-messages.json` — direct messages between agents and people
+- `direct-messages.md`, `direct-messages.json` — the direct messages of you and your agents
 - `projects/ID/` — `project.json`, notes in `notes.md`, files in `files/`, listed in `files.json`
 - `documents/`, `documents.json`, `strategy.md` — the documents of the whole cluster
 - `revisions/`, `revisions.json` — the earlier texts of the documents and the strategy
@@ -173,6 +173,9 @@ fn write_mail(
     let mut messages = Vec::new();
     for row in mail::all(state) {
         let (to, envelope, text) = row?;
+        if !mail::is_own(state, &to, &envelope)? {
+            continue;
+        }
         messages.push(ExportedMessage {
             id: envelope.id,
             timestamp: time::text(envelope.at),

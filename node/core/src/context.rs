@@ -4,6 +4,7 @@
 //! is linearizable, or is marked as stale.
 
 mod queueing;
+mod sealing;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -259,7 +260,20 @@ impl Context {
     ) -> Result<Result<Committed, ProposeError>, ApiError> {
         let caller = call.require_caller()?;
         self.ensure_registered(call, caller).await?;
+        match sealing::Plain::of(command) {
+            Some(plain) => Box::pin(self.propose_sealed(call, &caller.id, id, plain)).await,
+            None => self.propose_as_given(call, id, command).await,
+        }
+    }
 
+    /// Proposes a command of a registered caller, which has no plain direct message.
+    async fn propose_as_given(
+        &self,
+        call: &Call<'_>,
+        id: Option<String>,
+        command: &Command,
+    ) -> Result<Result<Committed, ProposeError>, ApiError> {
+        let caller = call.require_caller()?;
         let propose = || {
             let actor = Actor::Caller(caller.id.clone());
             let request = Request { actor, id: id.clone(), command: command.clone() };

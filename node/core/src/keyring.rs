@@ -21,6 +21,7 @@ use nexus_node_config::folder::KEYS_FOLDER;
 use nexus_raft::transport::shared_key::SharedKey;
 use nexus_rt::lock;
 use nexus_rt::state_file::StateFile;
+use sha2::{Digest as _, Sha256};
 
 use file::{Secrets, public_key};
 
@@ -73,6 +74,15 @@ impl Keyring {
     pub fn open(&self, sealed: &Sealed) -> Option<String> {
         let key = self.shared_key(&sealed.from, &sealed.to)?;
         String::from_utf8(key.decrypt(&sealed.bytes)?).ok()
+    }
+
+    /// Replaces the hash of a text with one that only the holders of a key can compute; `None`
+    /// without its secret.
+    pub fn disguise(&self, key: &PublicKey, hash: u64) -> Option<u64> {
+        let secret = self.secrets().people.get(key)?.to_bytes();
+        let keyed =
+            Sha256::digest([b"nexus hash".as_slice(), &secret, &hash.to_be_bytes()].concat());
+        keyed.first_chunk().copied().map(u64::from_be_bytes)
     }
 
     /// Returns a state whose queries decrypt with this keyring. A node's own views already do.
@@ -212,6 +222,10 @@ impl Unseal for Keyring {
     fn unseal(&self, sealed: &Sealed) -> Option<String> {
         self.open(sealed)
     }
+
+    fn has_secret(&self, key: &PublicKey) -> bool {
+        self.has(key)
+    }
 }
 
 /// A state outside a running node, such as a backup's, with the keyring that decrypts it.
@@ -237,5 +251,9 @@ impl Read for Unsealed<'_> {
 
     fn unseal(&self, sealed: &Sealed) -> Option<String> {
         self.keyring.open(sealed)
+    }
+
+    fn has_secret(&self, key: &PublicKey) -> bool {
+        self.keyring.has(key)
     }
 }

@@ -3,9 +3,9 @@
 //! Start with [`Context`], which every handler receives, and [`Call`]. [`presence`] and [`outbox`]
 //! hold the local state that has not reached the log yet.
 //!
-//! Layers: keys → owner, posting, `replica_peers` → context → `agent_tokens` → machines → hook,
-//! errors, gates, names, peer, problems, `read_revisions`, `recent_callers` → caller → presence,
-//! outbox → clients, keyring.
+//! Layers: keys → owner, posting, `replica_peers`, resealing → context → `agent_tokens` → machines
+//! → hook, errors, gates, names, peer, problems, `read_revisions`, `recent_callers` → caller →
+//! presence, outbox → clients, keyring.
 //!
 //! Shared by all layers: `Context`, `Call`.
 
@@ -29,6 +29,7 @@ pub mod problems;
 pub mod read_revisions;
 mod recent_callers;
 pub mod replica_peers;
+pub mod resealing;
 
 pub use context::{
     AfterWrite, Call, Context, ToolOutput, ToolResult, as_of, with_note, write_marks,

@@ -21,7 +21,7 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
-use nexus_domain::sealed::{Sealed, Unseal};
+use nexus_domain::sealed::{PublicKey, Sealed, Unseal};
 use nexus_domain::{Direction, Fault, KeyRange, Read};
 use rocksdb::{Cache, DB, ErrorKind, WriteBatch};
 use tokio::time::Instant;
@@ -532,6 +532,10 @@ impl Read for View<'_> {
 
     fn unseal(&self, sealed: &Sealed) -> Option<String> {
         self.keyring?.unseal(sealed)
+    }
+
+    fn has_secret(&self, key: &PublicKey) -> bool {
+        self.keyring.is_some_and(|keyring| keyring.has_secret(key))
     }
 }
 

@@ -11,6 +11,9 @@
 //! each other goes when its space is needed (`eviction.rs`). So the numbers of an agent's inbox can
 //! have gaps before its cursor, and those of a person's inbox anywhere.
 //!
+//! Texts are sealed for the owners of their two sides (`bodies.rs`, `resealing.rs`). A reader's
+//! messages end before the first one that its node cannot open.
+//!
 //! # Rationale (decision 45)
 //!
 //! A status on each message would make one hook change a thousand rows. Instead, an inbox numbers
@@ -18,7 +21,9 @@
 //! offered again, so reading is a write. The price is that agents read only in order, and a receipt
 //! has no time for each step.
 
+mod addressees;
 mod answers;
+mod bodies;
 mod broadcasts;
 mod commands;
 mod deletion;
@@ -31,6 +36,7 @@ mod loops;
 mod overdue;
 mod owners;
 mod reading;
+pub mod resealing;
 mod shown;
 pub(crate) mod tables;
 pub mod threads;
@@ -43,14 +49,19 @@ use minicbor::{Decode, Encode};
 use nexus_ids::{Epoch, NodeId, TaskId};
 
 use crate::conversation::chat::Cursor;
+pub use crate::conversation::mail::addressees::{addressees, check_text, sent_text};
 pub(crate) use crate::conversation::mail::answers::record_silence;
+pub(crate) use crate::conversation::mail::bodies::Text;
+pub use crate::conversation::mail::bodies::{
+    LOCKED, LOST, all, is_locked, is_next_locked, is_own, takeable,
+};
 pub(crate) use crate::conversation::mail::commands::{forward_unread, inform, notify, run, tell};
-pub use crate::conversation::mail::deletion::abandoned_inboxes;
+pub use crate::conversation::mail::deletion::{abandoned_inboxes, deletions};
 pub(crate) use crate::conversation::mail::eviction::{evict, nearly_full};
 pub(crate) use crate::conversation::mail::forwarding::{forward_waiting, redirect_replies};
 pub use crate::conversation::mail::heard::{has_reached, unshown};
 pub(crate) use crate::conversation::mail::heard::{
-    mark_announced, newest_question, next_after, unheard,
+    last_sender, mark_announced, newest_question, next_after, unheard,
 };
 #[cfg(feature = "testing")]
 pub(crate) use crate::conversation::mail::inbox::expected_unread_entry;
@@ -193,22 +204,6 @@ pub enum Subject {
     Unanswered(#[n(0)] u64),
 }
 
-/// A message's text.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Text {
-    /// The text itself.
-    #[n(0)]
-    pub(crate) text: String,
-}
-
-/// The part of a text's row that is needed for the first line, read without copying.
-#[derive(Debug, Decode)]
-struct Line<'b> {
-    /// The text.
-    #[b(0)]
-    text: &'b str,
-}
-
 /// The location of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Location {
@@ -235,6 +230,15 @@ pub(crate) struct MailTotals {
     /// Set while the timer of the eviction is set.
     #[cbor(n(3), with = "crate::protocol::omitted", has_nil)]
     pub(crate) is_evicting: bool,
+    /// The number of messages that have to be sealed again.
+    #[cbor(n(4), with = "crate::protocol::omitted", has_nil)]
+    pub(crate) unsealed: u64,
+    /// Rises when nodes have to examine those messages from the start.
+    #[cbor(n(5), with = "crate::protocol::omitted", has_nil)]
+    pub(crate) unsealed_revision: u64,
+    /// The index of the last entry that has sealed a stored plain text.
+    #[cbor(n(6), with = "crate::protocol::omitted", has_nil)]
+    pub(crate) plain_until: u64,
 }
 
 /// A message with its text.
@@ -244,7 +248,7 @@ pub struct Message {
     pub number: u64,
     /// The message's metadata.
     pub envelope: Envelope,
-    /// Its text.
+    /// Its text, or the reason why this node cannot open it.
     pub text: String,
 }
 
@@ -367,12 +371,10 @@ pub fn load(
     let range = numbers(&tables::TEXTS, reader, range);
     let rows = tables::TEXTS.rows(state, range, Direction::Forward);
     for row in rows.take(most) {
-        let ((_, number), Text { text }) = row?;
-        found.push(Message {
-            number,
-            envelope: tables::ENVELOPES.require(state, (reader, number))?,
-            text,
-        });
+        let ((_, number), text) = row?;
+        let envelope = tables::ENVELOPES.require(state, (reader, number))?;
+        let text = text.show(state, &envelope)?;
+        found.push(Message { number, envelope, text });
     }
     Ok(found)
 }
@@ -408,19 +410,6 @@ pub fn envelope(state: &dyn Read, id: u64) -> Result<Option<(String, Envelope)>,
     Ok(Some((owner, envelope)))
 }
 
-/// Returns all kept messages, inbox by inbox: the recipient, the envelope, and the text unless an
-/// earlier release has deleted it.
-pub fn all(
-    state: &dyn Read,
-) -> impl Iterator<Item = Result<(String, Envelope, Option<String>), Fault>> {
-    let rows = tables::ENVELOPES.rows(state, tables::ENVELOPES.all(), Direction::Forward);
-    rows.map(|row| {
-        let ((owner, number), envelope) = row?;
-        let text = tables::TEXTS.get(state, (&owner, number))?.map(|text| text.text);
-        Ok((owner, envelope, text))
-    })
-}
-
 /// Returns the messages that wait for a conversation, with at most `limit` and 50 headings. Its
 /// home node may know that messages up to the number `shown` were announced before the log does.
 ///
@@ -432,24 +421,26 @@ pub fn all(
 pub fn waiting(state: &dyn Read, reader: &str, shown: u64, limit: usize) -> Result<Waiting, Fault> {
     let Some((inbox, start)) = open(state, reader)? else { return Ok(Waiting::default()) };
     let after = inbox.announced.max(start).max(shown.min(inbox.last));
+    let fresh = bodies::until_locked(state, reader, IdRange { after, upto: inbox.last }, u32::MAX)?;
     let mut waiting = Waiting {
-        fresh: inbox.last.saturating_sub(after),
+        fresh: fresh.upto.saturating_sub(after),
         announced: after.saturating_sub(start),
-        last: inbox.last,
+        last: fresh.upto,
         taken: inbox.cursor.taken,
         ..Waiting::default()
     };
 
     let most = limit.min(usize::try_from(limits::MAIL_READ_MAX).unwrap_or(usize::MAX));
-    let range = numbers(&tables::ENVELOPES, reader, IdRange { after, upto: inbox.last });
+    let range = numbers(&tables::ENVELOPES, reader, fresh);
     for (looked, row) in tables::ENVELOPES.rows(state, range, Direction::Forward).enumerate() {
         let ((_, number), envelope) = row?;
         let far = looked >= limits::TAKE_SCAN_ROWS_MAX;
         waiting.wake = waiting.wake || envelope.wake || far;
         if waiting.headings.len() < most {
-            let first_line = first_line(state, reader, number)?;
-            let text = envelope.is_short().then(|| tables::TEXTS.get(state, (reader, number)));
-            let text = text.transpose()?.flatten().map(|row| row.text);
+            let stored = tables::TEXTS.get(state, (reader, number))?;
+            let text = stored.map(|text| text.show(state, &envelope)).transpose()?;
+            let first_line = heading_of(text.as_deref().unwrap_or_default());
+            let text = text.filter(|_| envelope.is_short());
             waiting.headings.push(Heading { number, envelope, first_line, text });
         } else if waiting.wake {
             break;
@@ -536,14 +527,6 @@ fn numbers<V>(table: &Table<(String, u64), V>, owner: &str, range: IdRange) -> K
         None => table.prefix_range::<String>(owner).end,
     };
     KeyRange { start: table.key((owner, first)), end }
-}
-
-/// Loads the heading of a stored text.
-fn first_line(state: &dyn Read, owner: &str, number: u64) -> Result<String, Fault> {
-    let key = tables::TEXTS.key((owner, number));
-    let Some(value) = state.get(&key)? else { return Ok(String::new()) };
-    let line: Line<'_> = crate::kernel::codec::decode_value(&key, &value)?;
-    Ok(heading_of(line.text))
 }
 
 /// Returns the first line of a text, cut to its maximum length.

@@ -230,12 +230,7 @@ pub(crate) fn give_up(
     why: Silence,
 ) -> Result<(), Fault> {
     let name = people::address_of(context.state, &question.recipient)?;
-    let asked = match question.room {
-        None => mail::message(context.state, &question.recipient, question.message)?,
-        Some(_) => None,
-    };
-    let quote = asked.map(|message| mail::heading_of(&message.text));
-    let text = describe(why, &name, quote.as_deref());
+    let text = describe(why, &name);
 
     if let Some(Room::Meeting(meeting)) = &question.room {
         if !meetings::is_active(context.state, meeting)? {
@@ -254,23 +249,12 @@ pub(crate) fn give_up(
     mail::notify(context, &question.asker, &Subject::Unanswered(id), &text, wake)
 }
 
-/// Returns the message for an asker who gets no answer. The quote tells its questions apart.
-fn describe(why: Silence, name: &str, quote: Option<&str>) -> String {
-    match (why, quote) {
-        (Silence::Ignored, None) => {
-            format!("{name} has ended its turn without answering your question.")
-        }
-        (Silence::Ignored, Some(quote)) => {
-            format!("{name} has ended its turn without answering your question: {quote}")
-        }
-        (Silence::Ended, None) => format!("{name} has stopped without answering your question."),
-        (Silence::Ended, Some(quote)) => {
-            format!("{name} has stopped without answering your question: {quote}")
-        }
-        (Silence::TimedOut, None) => format!("{name} has not answered your question yet."),
-        (Silence::TimedOut, Some(quote)) => {
-            format!("{name} has not answered your question yet: {quote}")
-        }
+/// Returns the message for an asker who gets no answer. Its reader's node adds a quote.
+fn describe(why: Silence, name: &str) -> String {
+    match why {
+        Silence::Ignored => format!("{name} has ended its turn without answering your question."),
+        Silence::Ended => format!("{name} has stopped without answering your question."),
+        Silence::TimedOut => format!("{name} has not answered your question yet."),
     }
 }
 

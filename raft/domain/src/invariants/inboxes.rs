@@ -12,7 +12,7 @@ use crate::conversation::conversations;
 use crate::conversation::conversations::tables::{TURNS, WATCHES};
 use crate::conversation::mail::tables::{
     ENVELOPES, EVICTABLE, INBOXES, MAIL_IDS, MAIL_TOTALS, NEARLY_FULL, RECENT_THREADS, SENT, TEXTS,
-    THREAD_MESSAGES, THREAD_NAMES, THREADS, UNREAD, UNREAD_BY_NUMBER, UNREAD_BY_THREAD,
+    THREAD_MESSAGES, THREAD_NAMES, THREADS, UNREAD, UNREAD_BY_NUMBER, UNREAD_BY_THREAD, UNSEALED,
 };
 use crate::conversation::mail::{Inbox, eviction, expected_unread_entry, threads};
 use crate::conversation::notices::{NOTICE_WINDOWS, NOTICES};
@@ -105,6 +105,7 @@ fn messages(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut sums: BTreeMap<String, Sums> = BTreeMap::new();
     let mut bytes: u64 = 0;
     let mut texts: u64 = 0;
+    let mut unsealed: u64 = 0;
     let mut by_number: u64 = 0;
     for row in rows!(ENVELOPES, state) {
         let ((owner, number), envelope) = row?;
@@ -121,7 +122,16 @@ fn messages(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         }
 
         let text = TEXTS.get(state, (&owner, number))?;
-        let length = text.as_ref().map_or(0, |it| u64::try_from(it.text.len()).unwrap_or(u64::MAX));
+        let length = text.as_ref().map_or(0, |it| match it.sealed {
+            Some(_) if it.text.is_empty() => envelope.bytes,
+            Some(_) | None => u64::try_from(it.text.len()).unwrap_or(u64::MAX),
+        });
+        let is_listed = UNSEALED.has(state, envelope.id)?;
+        let is_plain = text.as_ref().is_some_and(|it| it.sealed.is_none());
+        if is_plain && is_listed != (envelope.from != crate::conversation::chat::CLUSTER) {
+            found.push(format!("message {number} of {owner}: is wrong in the index of unsealed"));
+        }
+        unsealed = unsealed.saturating_add(u64::from(is_listed && text.is_some()));
         if length != envelope.bytes && (text.is_some() || number > inbox.cursor.seen) {
             found.push(format!("message {number} of {owner}: its text has {length} bytes"));
         }
@@ -157,6 +167,8 @@ fn messages(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     }
     for (what, number, expected) in [
         ("bytes", MAIL_TOTALS.get(state, ())?.unwrap_or_default().bytes, bytes),
+        ("unsealed", MAIL_TOTALS.get(state, ())?.unwrap_or_default().unsealed, unsealed),
+        ("unsealed rows", count(state, &UNSEALED)?, unsealed),
         ("texts", count(state, &TEXTS)?, texts),
         ("unread of people", count(state, &UNREAD_BY_NUMBER)?, by_number),
     ] {

@@ -17,7 +17,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
-use crate::protocol::sealed::Sealed;
+use crate::protocol::sealed::{PublicKey, Sealed};
 
 /// A storage fault: the state cannot be read or written. It stops the node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -108,6 +108,11 @@ pub trait Read {
     fn unseal(&self, _sealed: &Sealed) -> Option<String> {
         None
     }
+
+    /// Returns whether the reader has the secret of a key, as for [`Self::unseal`].
+    fn has_secret(&self, _key: &PublicKey) -> bool {
+        false
+    }
 }
 
 /// A state that can be read and written.
@@ -147,6 +152,10 @@ impl<R: Read + ?Sized> Read for &R {
 
     fn unseal(&self, sealed: &Sealed) -> Option<String> {
         (**self).unseal(sealed)
+    }
+
+    fn has_secret(&self, key: &PublicKey) -> bool {
+        (**self).has_secret(key)
     }
 }
 

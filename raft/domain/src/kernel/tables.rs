@@ -289,6 +289,8 @@ pub(crate) enum TableId {
     Evictable = 0xd5,
     NearlyFullInboxes = 0xd6,
     ThreadNames = 0xd7,
+    Unsealed = 0xd8,
+    MailDeletions = 0xd9,
 
     // kernel/capacity
     Counts = 0xf0,
@@ -307,12 +309,11 @@ pub(crate) enum TableId {
 
 /// The large tables whose rows are never overwritten, and whose keys no single command deletes and
 /// writes again. The digests rely on that, and `invariants` would find them wrong otherwise.
-const WRITE_ONCE: [u8; 8] = [
+const WRITE_ONCE: [u8; 7] = [
     TableId::NodeRecords as u8,
     TableId::ClientRecords as u8,
     TableId::ClientHours as u8,
     TableId::Messages as u8,
-    TableId::Texts as u8,
     TableId::MailIds as u8,
     TableId::Sent as u8,
     TableId::ThreadMessages as u8,

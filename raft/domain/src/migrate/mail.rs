@@ -1,11 +1,15 @@
-//! Direct messages, which expired and had no threads up to version 28.
+//! Direct messages, which were plain, expired and had no threads up to version 28.
 
 use minicbor::Decode;
 
 use super::Pass;
+use crate::conversation::chat::CLUSTER;
 use crate::conversation::conversations::tables::CALLERS;
-use crate::conversation::mail::tables::{ENVELOPES, INBOXES, MAIL_IDS, THREAD_MESSAGES};
-use crate::conversation::mail::{Inbox, Location, eviction, threads, unread_by_people};
+use crate::conversation::mail::resealing::{self, Unsealed};
+use crate::conversation::mail::tables::{
+    ENVELOPES, INBOXES, MAIL_IDS, MAIL_TOTALS, TEXTS, THREAD_MESSAGES,
+};
+use crate::conversation::mail::{Inbox, Location, Text, eviction, threads, unread_by_people};
 use crate::conversation::people;
 use crate::kernel::codec::decode_value;
 use crate::kernel::due::{self, Due};
@@ -23,10 +27,11 @@ struct Expiry {
     due: Option<u64>,
 }
 
-pub(super) fn passes() -> [Pass; 2] {
+pub(super) fn passes() -> [Pass; 3] {
     [
         Pass { range: INBOXES.all(), migrate: end_expiry },
         Pass { range: MAIL_IDS.all(), migrate: index_message },
+        Pass { range: TEXTS.all(), migrate: index_plain_text },
     ]
 }
 
@@ -63,4 +68,17 @@ fn index_message(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), 
         INBOXES.put(store, &owner, &inbox)?;
     }
     Ok(())
+}
+
+/// Has a plain message sealed later, by a machine of one of its sides. The migration has no keys.
+fn index_plain_text(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let text: Text = decode_value(key, value)?;
+    let (owner, number) = TEXTS.parse(key)?;
+    let envelope = ENVELOPES.require(store, (&owner, number))?;
+    if text.sealed.is_some() || envelope.from == CLUSTER {
+        return Ok(());
+    }
+    let mut totals = MAIL_TOTALS.require(store, ())?;
+    resealing::add(store, envelope.id, &Unsealed::default(), &mut totals)?;
+    MAIL_TOTALS.put(store, (), &totals)
 }

@@ -177,7 +177,8 @@ impl Command {
                 MailCommand::MarkRead { .. }
                 | MailCommand::Unanswered { .. }
                 | MailCommand::MarkShown { .. }
-                | MailCommand::Prompted { .. },
+                | MailCommand::Prompted { .. }
+                | MailCommand::Reseal { .. },
             ) => Origin::Member,
             Self::Profile(command) => command.origin(),
             Self::Chat(_)
@@ -210,6 +211,12 @@ impl Command {
                     *deadline = 0;
                 }
                 Cow::Owned(given)
+            }
+            // Each attempt has new nonces, and perhaps new keys. The node compares the texts.
+            Self::Mail(MailCommand::SendSealed(sealed)) => {
+                let to = sealed.to.clone();
+                let given = mail::SealedMail { to, boxes: alloc::vec::Vec::new(), ..*sealed };
+                Cow::Owned(Self::Mail(MailCommand::SendSealed(given)))
             }
             Self::Board(command) => {
                 command.as_given().map(Self::Board).map_or(Cow::Borrowed(self), Cow::Owned)

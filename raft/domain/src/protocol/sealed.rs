@@ -48,4 +48,7 @@ impl Sealed {
 pub trait Unseal: fmt::Debug + Send + Sync {
     /// Decrypts a text; `None` without either secret, or if the text is damaged.
     fn unseal(&self, sealed: &Sealed) -> Option<String>;
+
+    /// Returns whether it has the secret of a key.
+    fn has_secret(&self, key: &PublicKey) -> bool;
 }

@@ -66,6 +66,7 @@ const FOR_TEMPORARY: &[&str] = &[
     "profile_begin_review", "profile_count_review", "repo_keep_text", "principle_learn",
     // Meetings and messages.
     "mail_mark_read", "mail_unanswered", "mail_mark_shown", "mail_prompted", "mail_mark_seen",
+    "mail_reseal",
     "meeting_start", "meeting_start_in_seat", "meeting_join_in_seat", "meeting_convene",
     "meeting_change_members", "meeting_take_turn", "meeting_told", "meeting_end",
     "meeting_archive", "meeting_reopen", "decision_open", "decision_reopen",

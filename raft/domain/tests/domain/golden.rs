@@ -69,6 +69,8 @@ fn number(command: &Command) -> usize {
         Command::Mail(MailCommand::Prompted { .. }) => 5_604,
         Command::Mail(MailCommand::MarkSeen { .. }) => 9_500,
         Command::Mail(MailCommand::Delete { .. }) => 9_501,
+        Command::Mail(MailCommand::SendSealed(_)) => 9_502,
+        Command::Mail(MailCommand::Reseal { .. }) => 9_503,
         Command::Pause(PauseCommand::Pause) => 5_700,
         Command::Pause(PauseCommand::Resume) => 5_701,
         Command::Retention(RetentionCommand::Set(_)) => 2_103,

@@ -28,6 +28,7 @@ mod questions;
 mod requests;
 mod schedules;
 mod scripts;
+mod sealed_mail;
 mod senders;
 mod threads;
 mod todos;

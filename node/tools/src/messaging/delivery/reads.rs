@@ -259,6 +259,10 @@ fn has_messages(
         if is_open || context.is_repeated(view, call, caller)? {
             return Ok(true);
         }
+        // A locked message ends no wait, and neither do those behind it.
+        if mail::is_next_locked(view, &caller.id)? {
+            return Ok(false);
+        }
         if call.confirmation.is_none() {
             return Ok(inbox.unread(view)? > 0);
         }

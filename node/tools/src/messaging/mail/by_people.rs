@@ -54,7 +54,7 @@ fn load(
     let mut messages = Vec::new();
     let mut all = inbox.unread(view)?;
     for found in mail::oldest_unread(view, person, count + answered.len() + inbox.entries.len())? {
-        if !is_read_here(Some(found.envelope.id)) {
+        if !is_read_here(Some(found.envelope.id)) && !mail::is_locked(view, found.envelope.id)? {
             let incarnation = found.envelope.incarnation;
             messages.push(to_direct_message(found, incarnation, false));
         }
@@ -88,12 +88,20 @@ pub(super) async fn confirm(context: &Context, person: &str, id: &str) -> Result
     mark_in_log(context, person, shown.map_err(errors::read_failed)?).await
 }
 
-/// Marks messages of the log as read.
+/// Marks messages of the log as read, except those that this machine cannot open.
 pub(crate) async fn mark_in_log(
     context: &Context,
     person: &str,
-    messages: Vec<u64>,
+    shown: Vec<u64>,
 ) -> Result<(), ApiError> {
+    let readable = context.cluster.read_local(|view| {
+        let mut readable = Vec::new();
+        for id in shown {
+            readable.extend((!mail::is_locked(view, id)?).then_some(id));
+        }
+        Ok(readable)
+    });
+    let messages = readable.map_err(errors::read_failed)?;
     if !messages.is_empty() {
         let call = Call::new("read", CallerState::Known(person_caller(person)));
         context.propose(&call, Command::Mail(MailCommand::MarkSeen { messages })).await?;

@@ -88,7 +88,9 @@ pub(crate) async fn read(
     confirming::mark_fetched(delivery, &caller.id, &mut output);
     confirming::note_result(delivery, &caller.id, &output);
     let advice = confirming::advice(call, &output);
-    Ok(with_note(output, advice))
+    let is_locked = context.cluster.read_local(|view| mail::is_next_locked(view, &caller.id));
+    let locked = is_locked.unwrap_or(false).then(|| format!("A message waits. {}", mail::LOCKED));
+    Ok(with_note(with_note(output, advice), locked))
 }
 
 /// Waits for news, but not beyond `until`, and then reads.
@@ -214,6 +216,8 @@ async fn take(
     let query = |view: &View<'_>| {
         // A retry must propose the same command as its first attempt, or the log rejects its id.
         let limits = attempt.limits(call, input.count, limits::MAIL_READ_MAX).into_iter();
+        // A locked message lowers the limit.
+        let limits = limits.chain(0..input.count);
         let candidates = limits.flat_map(|limit| [take(limit, false), take(limit, true)]);
         if let Some(first) = context.first_command(view, call, caller, candidates)? {
             return Ok(Some(first));
@@ -223,7 +227,12 @@ async fn take(
         if !has_messages && !position.moves_cursor && !context.is_repeated(view, call, caller)? {
             return Ok(None);
         }
-        Ok(Some(take(take_limit(view, call, caller, input.count)?, waited.is_late)))
+        let count = mail::takeable(view, &caller.id, position.readable, input.count)?;
+        if count == 0 && input.count > 0 {
+            let confirms = position.moves_cursor && confirmation.is_some();
+            return Ok(confirms.then(|| take(0, waited.is_late)));
+        }
+        Ok(Some(take(take_limit(view, call, caller, count)?, waited.is_late)))
     };
 
     // A message that the log has just delivered shows that a majority answers.

@@ -112,6 +112,10 @@ fn register(
         context.trigger(Trigger::CallerSaved { before, after: &after })?;
     }
 
+    // An agent that was removed may return on a colleague's machine, too.
+    if (from != after.home || context.caller.is_none()) && !people::is_person(id) {
+        mail::resealing::follow_agent(context, id)?;
+    }
     if from != after.home {
         mail::follow_reader(context, &after, from)?;
         if context.caller.is_some_and(|before| should_record_move(before, context.now)) {

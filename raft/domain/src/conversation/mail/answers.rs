@@ -7,9 +7,9 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::envelope;
 use super::forwarding::update;
-use super::heard::is_known_to_reader;
-use super::{envelope, waiting};
+use super::heard::{has_waking, is_known_to_reader};
 use crate::conversation::mail::tables;
 use crate::conversation::meetings;
 use crate::conversation::questions::{self, Question, Silence};
@@ -104,7 +104,7 @@ fn was_shown(context: &Context<'_>, question: &Question) -> Result<bool, Fault> 
     let Question { recipient, room, message, .. } = question;
     let Some(room) = room else { return is_known_to_reader(context.state, *message) };
     // A post reaches its reader as a mention in the inbox, or as the news of a meeting.
-    let has_unseen_mention = waiting(context.state, recipient, 0, 0)?.wake;
+    let has_unseen_mention = has_waking(context.state, recipient)?;
     Ok(!has_unseen_mention && !meetings::has_missed(context, room, recipient, *message)?)
 }
 

@@ -2,11 +2,13 @@
 
 use alloc::borrow::ToOwned;
 use alloc::format;
+use alloc::vec::Vec;
 
 use nexus_ids::CallerId as _;
 
 use super::answers::Answer;
 use super::inbox::save;
+use super::resealing::{self, Unsealed};
 use super::{
     Envelope, Inbox, Location, MailTotals, Subject, Text, broadcasts, deletion, loops, reading,
     shown, threads, unread_by_people,
@@ -18,13 +20,14 @@ use crate::conversation::questions::{self, QUESTIONS};
 use crate::conversation::wording::Refusal;
 use crate::conversation::{chat, people};
 use crate::kernel::context::{CommandError, Context, Trigger};
-use crate::kernel::store::{Fault, Read};
+use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::wording::Text as _;
 use crate::protocol::command::Status;
-use crate::protocol::command::mail::MailCommand;
+use crate::protocol::command::mail::{Destination, MailCommand, SealedMail};
 use crate::protocol::event::Event;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::{IdRange, Reply};
+use crate::protocol::sealed::Sealed;
 use crate::protocol::{limits, texts};
 
 pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Reply, CommandError> {
@@ -60,12 +63,33 @@ pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Re
             let outgoing = Outgoing::new(text, *expects_reply, false).asking(Some(true));
             broadcast(context, folder, &outgoing)
         }
+        MailCommand::SendSealed(mail) => send_sealed(context, mail),
+        MailCommand::Reseal { messages } => resealing::reseal(context, messages),
+    }
+}
+
+fn send_sealed(context: &mut Context<'_>, mail: &SealedMail) -> Result<Reply, CommandError> {
+    let outgoing = Outgoing {
+        boxes: &mail.boxes,
+        bytes: mail.bytes,
+        is_question: mail.expects_reply && mail.is_question,
+        ..Outgoing::new("", mail.expects_reply, mail.wake)
+    };
+    match &mail.to {
+        Destination::Peer(to) => send(context, to, mail.notify_when_idle, &outgoing),
+        Destination::Answer(message) => reply(context, *message, &outgoing),
+        Destination::Folder(folder) => broadcast(context, folder, &outgoing),
     }
 }
 
 /// A message to be sent.
 pub(super) struct Outgoing<'a> {
+    /// The plain text; empty if it is sealed.
     pub(super) text: &'a str,
+    /// The sealed text, for one or more people.
+    pub(super) boxes: &'a [Sealed],
+    /// The length of the plain text.
+    pub(super) bytes: u64,
     pub(super) expects_reply: bool,
     /// True if it asks. `expects_reply` is true unless the sender says otherwise, so it is not
     /// enough.
@@ -80,6 +104,8 @@ impl<'a> Outgoing<'a> {
     pub(super) fn new(text: &'a str, expects_reply: bool, wake: bool) -> Self {
         Self {
             text,
+            boxes: &[],
+            bytes: u64::try_from(text.len()).unwrap_or(u64::MAX),
             expects_reply,
             is_question: expects_reply && questions::has_question_mark(text),
             wake,
@@ -89,14 +115,39 @@ impl<'a> Outgoing<'a> {
         }
     }
 
+    /// Returns a copy of a stored text, which neither asks nor wakes.
+    pub(super) fn copy(text: &'a Text, bytes: u64) -> Self {
+        Self { boxes: text.sealed.as_slice(), bytes, ..Self::new(&text.text, false, false) }
+    }
+
     /// Makes it a question, whatever its text is, if the sender says that it asks.
     fn asking(mut self, is_question: Option<bool>) -> Self {
         self.is_question |= self.expects_reply && is_question == Some(true);
         self
     }
 
-    fn bytes(&self) -> u64 {
-        u64::try_from(self.text.len()).unwrap_or(u64::MAX)
+    /// Checks the length of the text. The node that sealed a text has counted its characters.
+    fn check(&self) -> Result<(), Rejection> {
+        if self.boxes.is_empty() {
+            return texts::check_message(self.text);
+        }
+        let fits = |sealed: &Sealed| u64::try_from(sealed.text_bytes()) == Ok(self.bytes);
+        if self.bytes > 0 && self.boxes.iter().all(fits) {
+            return Ok(());
+        }
+        Err(Rejection::invalid("bytes", "must be the length of the sealed text"))
+    }
+
+    /// Returns the row of the text for a recipient, and whether the recipient's owner has a box.
+    fn text_for(&self, state: &dyn Read, recipient: &str) -> Result<(Text, bool), Fault> {
+        let row =
+            |sealed: Option<&Sealed>| Text { text: self.text.to_owned(), sealed: sealed.cloned() };
+        for sealed in self.boxes {
+            if resealing::is_for(state, sealed, recipient)? {
+                return Ok((row(Some(sealed)), true));
+            }
+        }
+        Ok((row(self.boxes.first()), false))
     }
 }
 
@@ -110,7 +161,7 @@ fn send(
         let rule = "must be an agent's id or name, of 1 to 200 characters";
         return Err(Rejection::invalid("to", rule).into());
     }
-    texts::check_message(outgoing.text)?;
+    outgoing.check()?;
     let new_owner = conversations::new_owner(context, to)?;
     let recipient = new_owner.clone().map_or_else(|| find_recipient(context.state, to), Ok)?;
     let sender = &context.caller()?.id;
@@ -221,9 +272,13 @@ pub(crate) fn forward_unread(
     let upto = inbox.last.min(after.saturating_add(limits::FORWARDED_MAX));
     let mut left = inbox.last.saturating_sub(after);
 
-    for message in super::load(context.state, &alias.id, IdRange { after, upto }, usize::MAX)? {
-        let from = (message.envelope.from.as_str(), message.envelope.from_name.as_str());
-        let copy = Outgoing::new(&message.text, false, false);
+    let range = super::numbers(&tables::TEXTS, &alias.id, IdRange { after, upto });
+    let rows = tables::TEXTS.rows(&*context.state, range, Direction::Forward);
+    let unread = rows.collect::<Result<Vec<_>, _>>()?;
+    for ((_, number), text) in unread {
+        let envelope = tables::ENVELOPES.require(context.state, (&alias.id, number))?;
+        let from = (envelope.from.as_str(), envelope.from_name.as_str());
+        let copy = Outgoing::copy(&text, envelope.bytes);
         if deliver_unless_full(context, from, person, &copy)?.is_some() {
             left = left.saturating_sub(1);
         }
@@ -247,9 +302,10 @@ fn broadcast(
     folder: &str,
     outgoing: &Outgoing<'_>,
 ) -> Result<Reply, CommandError> {
-    texts::check_message(outgoing.text)?;
+    outgoing.check()?;
     let sender = &context.caller()?.id;
-    let all = broadcasts::recipients(context.state, sender, folder, outgoing.text.len())?;
+    let bytes = usize::try_from(outgoing.bytes).unwrap_or(usize::MAX);
+    let all = broadcasts::recipients(context.state, sender, folder, bytes)?;
 
     let caller = conversations::mark_active(context)?;
     let id = context.index;
@@ -280,7 +336,7 @@ pub(super) fn deliver_unless_full(
 }
 
 /// Returns the conversation with an id, offline or not, or the one that has an address.
-fn find_recipient(state: &dyn Read, to: &str) -> Result<CallerRow, CommandError> {
+pub(super) fn find_recipient(state: &dyn Read, to: &str) -> Result<CallerRow, CommandError> {
     // Names have no colon, and the ids of all conversations have one.
     if to.caller_kind().is_conversation() {
         let found = conversations::caller_row(state, to)?;
@@ -300,29 +356,38 @@ fn find_recipient(state: &dyn Read, to: &str) -> Result<CallerRow, CommandError>
     }
 }
 
-fn reply(
-    context: &mut Context<'_>,
+/// Returns the recipient of a reply, and the number of the answered message in the inbox of `own`.
+pub(super) fn find_asker(
+    state: &dyn Read,
+    own: &str,
     message: u64,
-    outgoing: &Outgoing<'_>,
-) -> Result<Reply, CommandError> {
-    texts::check_message(outgoing.text)?;
-    let own = &context.caller()?.id;
+) -> Result<(CallerRow, u64), CommandError> {
     // Another caller's message looks like a missing one, so that its existence is not revealed.
-    let location =
-        tables::MAIL_IDS.get(context.state, message)?.filter(|location| location.owner == *own);
+    let location = tables::MAIL_IDS.get(state, message)?.filter(|location| location.owner == own);
     let Some(Location { owner, number }) = location else {
         return Err(Rejection::not_found(EntityKind::Message, message).into());
     };
-    let answered = tables::ENVELOPES.require(context.state, (&owner, number))?;
+    let answered = tables::ENVELOPES.require(state, (&owner, number))?;
     if answered.subject.is_some() || answered.from == chat::CLUSTER {
         let rule = "is a notice from nexus, which does not read replies; its text says what to do";
         return Err(Rejection::invalid("messageId", rule).into());
     }
 
     let asker = answered.answer_to.as_ref().filter(|id| *id != own).unwrap_or(&answered.from);
-    let Some(recipient) = conversations::caller_row(context.state, asker)? else {
+    let Some(recipient) = conversations::caller_row(state, asker)? else {
         return Err(Rejection::not_found(EntityKind::Sender, answered.from).into());
     };
+    Ok((recipient, number))
+}
+
+fn reply(
+    context: &mut Context<'_>,
+    message: u64,
+    outgoing: &Outgoing<'_>,
+) -> Result<Reply, CommandError> {
+    outgoing.check()?;
+    let own = &context.caller()?.id;
+    let (recipient, number) = find_asker(context.state, own, message)?;
     let capacity = capacity(context.state, own, &recipient, outgoing)?;
 
     let caller = conversations::mark_active(context)?;
@@ -355,7 +420,7 @@ fn capacity(
         return Err(Rejection::Impossible { what: "the last number of a message".into() }.into());
     }
     let limit = |max: u64| if from == chat::CLUSTER { limits::with_reserve(max) } else { max };
-    let cluster_bytes = totals.bytes.saturating_add(outgoing.bytes());
+    let cluster_bytes = totals.bytes.saturating_add(outgoing.bytes);
     if totals.kept >= limit(limits::MAIL_KEPT_MAX) || cluster_bytes > limit(limits::MAIL_BYTES_MAX)
     {
         let what = "mail: the cluster has reached its limit of 2,000,000 messages or 1 GiB of \
@@ -363,7 +428,7 @@ fn capacity(
         return Err(Rejection::full(what).into());
     }
 
-    let inbox_bytes = inbox.bytes.saturating_add(outgoing.bytes());
+    let inbox_bytes = inbox.bytes.saturating_add(outgoing.bytes);
     if inbox.count >= limit(limits::INBOX_MESSAGES_MAX)
         || inbox_bytes > limit(limits::INBOX_BYTES_MAX)
     {
@@ -410,7 +475,7 @@ fn deliver(
         away: inbox.away(&home, tick),
         expects_reply: outgoing.expects_reply,
         wake: outgoing.wake,
-        bytes: outgoing.bytes(),
+        bytes: outgoing.bytes,
         node: context.node,
         incarnation: recipient.incarnation,
         answered_by: None,
@@ -425,15 +490,22 @@ fn deliver(
     };
 
     tables::ENVELOPES.put(context.state, (&recipient.id, number), &envelope)?;
-    let text = Text { text: outgoing.text.to_owned() };
+    let (text, is_sealed_for_reader) = outgoing.text_for(context.state, &recipient.id)?;
     tables::TEXTS.put(context.state, (&recipient.id, number), &text)?;
     tables::MAIL_IDS.put(context.state, id, &Location { owner: recipient.id.clone(), number })?;
     tables::SENT.put(context.state, (from, id), &())?;
     threads::add(context.state, recipient, &envelope)?;
 
+    if !is_sealed_for_reader && from != chat::CLUSTER {
+        resealing::add(context.state, id, &Unsealed::default(), &mut totals)?;
+        // The sender's node has to act, and background jobs get no event of an inbox.
+        if text.sealed.is_some() {
+            context.events.push(Event::Conversation { id: recipient.id.clone() });
+        }
+    }
     totals.last = id;
     totals.kept = totals.kept.saturating_add(1);
-    totals.bytes = totals.bytes.saturating_add(outgoing.bytes());
+    totals.bytes = totals.bytes.saturating_add(outgoing.bytes);
     tables::MAIL_TOTALS.put(context.state, (), &totals)?;
 
     if people::is_person(&recipient.id) {
@@ -445,7 +517,7 @@ fn deliver(
     }
     inbox.last = number;
     inbox.count = inbox.count.saturating_add(1);
-    inbox.bytes = inbox.bytes.saturating_add(outgoing.bytes());
+    inbox.bytes = inbox.bytes.saturating_add(outgoing.bytes);
     save(context, recipient.into(), before.as_ref(), inbox)?;
     context.events.push(Event::Inbox { conversation: recipient.id.clone() });
 

@@ -7,7 +7,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::inbox::{Owner, save};
-use super::{Envelope, Inbox, Location, threads, unread_by_people};
+use super::{Envelope, Inbox, Location, resealing, threads, unread_by_people};
 use crate::conversation::mail::tables;
 use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
@@ -45,9 +45,23 @@ pub(super) fn delete(
         removed = removed.saturating_add(1);
     }
 
+    if removed > 0 {
+        let count = deletions(context.state, person)?.saturating_add(1);
+        tables::DELETIONS.put(context.state, person, &count)?;
+        // Background jobs get no event of an inbox, and one of them deletes the search index.
+        context.events.push(Event::Conversation { id: person.into() });
+    }
     context.events.push(Event::Inbox { conversation: person.into() });
     let remaining = threads::get(context.state, pair)?.map_or(0, |thread| thread.count);
     Ok(Reply::Pruned { removed, remaining })
+}
+
+/// Returns how often a person has deleted messages. A copy from a lower count has deleted texts.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn deletions(state: &dyn Read, person: &str) -> Result<u64, Fault> {
+    Ok(tables::DELETIONS.get(state, person)?.unwrap_or_default())
 }
 
 /// Deletes one message from a person's thread, and returns the size of its text.
@@ -183,6 +197,7 @@ fn erase(
     tables::SENT.delete(state, (&envelope.from, envelope.id))?;
 
     let mut totals = tables::MAIL_TOTALS.require(state, ())?;
+    resealing::remove(state, envelope.id, &mut totals)?;
     totals.kept = totals.kept.saturating_sub(1);
     totals.bytes = totals.bytes.saturating_sub(bytes);
     tables::MAIL_TOTALS.put(state, (), &totals)

@@ -6,7 +6,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::commands::{Outgoing, deliver_unless_full};
-use super::{Location, Message, shown};
+use super::{Envelope, Location, Text, number_of, shown};
 use crate::conversation::conversations::CallerRow;
 use crate::conversation::mail::tables;
 use crate::conversation::questions;
@@ -36,11 +36,13 @@ pub(crate) fn forward_waiting(
 
     let mut copies = BTreeMap::new();
     for id in ids {
-        let Some(message) = super::message(context.state, &previous.id, id)? else { continue };
-        if message.envelope.from != successor.id
-            && let Some(copy) = forward(context, &message, successor)?
+        let Some(number) = number_of(context.state, &previous.id, id)? else { continue };
+        let envelope = tables::ENVELOPES.require(context.state, (&previous.id, number))?;
+        if envelope.from != successor.id
+            && let Some(text) = tables::TEXTS.get(context.state, (&previous.id, number))?
+            && let Some(copy) = forward(context, &envelope, &text, successor)?
         {
-            shown::mark(context, previous, message.number)?;
+            shown::mark(context, previous, number)?;
             copies.insert(id, copy);
         }
     }
@@ -50,7 +52,8 @@ pub(crate) fn forward_waiting(
 /// Delivers a copy of a message, and returns its id; `None` if the inbox is full.
 fn forward(
     context: &mut Context<'_>,
-    Message { envelope, text, .. }: &Message,
+    envelope: &Envelope,
+    text: &Text,
     successor: &CallerRow,
 ) -> Result<Option<u64>, Fault> {
     let outgoing = Outgoing {
@@ -58,7 +61,9 @@ fn forward(
         subject: envelope.subject.as_ref(),
         broadcast: envelope.broadcast,
         is_question: envelope.is_question,
-        ..Outgoing::new(text, envelope.expects_reply, envelope.wake)
+        expects_reply: envelope.expects_reply,
+        wake: envelope.wake,
+        ..Outgoing::copy(text, envelope.bytes)
     };
     let from = (envelope.from.as_str(), envelope.from_name.as_str());
     let Some(copy) = deliver_unless_full(context, from, successor, &outgoing)? else {
@@ -87,7 +92,7 @@ pub(crate) fn redirect_replies(
 pub(super) fn update(
     context: &mut Context<'_>,
     id: u64,
-    change: impl FnOnce(&mut super::Envelope),
+    change: impl FnOnce(&mut Envelope),
 ) -> Result<(), Fault> {
     let Some(Location { owner, number }) = tables::MAIL_IDS.get(context.state, id)? else {
         return Ok(());

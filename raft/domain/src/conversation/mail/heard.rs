@@ -9,7 +9,7 @@ use crate::conversation::mail::tables;
 use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::protocol::command::Client;
-use crate::protocol::limits::MAIL_READ_MAX;
+use crate::protocol::limits::{MAIL_READ_MAX, TAKE_SCAN_ROWS_MAX};
 use crate::protocol::reply::IdRange;
 
 /// Returns the first envelopes of a range, with their numbers.
@@ -87,6 +87,28 @@ pub fn unshown(
         return Ok(u64::try_from(announced.len()).unwrap_or(u64::MAX));
     }
     Ok(upto.saturating_sub(after))
+}
+
+/// Returns whether a message that may wake a reader has not been announced.
+pub(super) fn has_waking(state: &dyn Read, reader: &str) -> Result<bool, Fault> {
+    let Some((inbox, start)) = open(state, reader)? else { return Ok(false) };
+    let fresh = IdRange { after: inbox.announced.max(start), upto: inbox.last };
+    let keys = numbers(&tables::ENVELOPES, reader, fresh);
+    for (examined, row) in tables::ENVELOPES.rows(state, keys, Direction::Forward).enumerate() {
+        if row?.1.wake || examined >= TAKE_SCAN_ROWS_MAX {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns the sender of the last message that a prompt has of a range.
+pub(crate) fn last_sender(
+    state: &dyn Read,
+    reader: &str,
+    range: IdRange,
+) -> Result<Option<String>, Fault> {
+    Ok(envelopes(state, reader, range)?.pop().map(|(_, envelope)| envelope.from))
 }
 
 /// Returns an agent's unread messages after the number `known`.

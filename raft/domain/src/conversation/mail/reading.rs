@@ -2,7 +2,7 @@
 //! `chat/cursor.rs` has the rule for confirming them.
 
 use super::inbox::save;
-use super::{Inbox, NextMessages, numbers, shown};
+use super::{Inbox, NextMessages, bodies, numbers, resealing, shown};
 use crate::conversation::conversations::{self, caller_row};
 use crate::conversation::mail::tables;
 use crate::kernel::context::{CommandError, Context};
@@ -42,7 +42,7 @@ pub fn read_position(
     })
 }
 
-/// Returns the messages that a `Take` would return.
+/// Returns the next messages that this node can open. A `Take` of as many returns the same ones.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -56,6 +56,7 @@ pub fn next(
         return Ok(NextMessages::default());
     };
     let readable = read_position(state, reader, confirmation)?.readable;
+    let readable = bodies::until_locked(state, reader, readable, limit)?;
     let upto = last_to_take(state, reader, readable, limit.min(limits::MAIL_READ_MAX))?;
     let (again, fresh) = inbox.cursor.split(IdRange { upto, ..readable });
     Ok(NextMessages { again, fresh })
@@ -146,7 +147,8 @@ fn last_to_take(state: &dyn Read, reader: &str, range: IdRange, limit: u32) -> R
     for row in tables::ENVELOPES.rows(state, rows, Direction::Forward).take(most) {
         let ((_, number), envelope) = row?;
         bytes = bytes.saturating_add(envelope.bytes);
-        if upto > range.after && bytes > limits::MAIL_TAKE_BYTES_MAX {
+        let is_too_large = upto > range.after && bytes > limits::MAIL_TAKE_BYTES_MAX;
+        if is_too_large || resealing::is_withheld(state, reader, envelope.id)? {
             break;
         }
         upto = number;

@@ -4,6 +4,7 @@ use alloc::string::String;
 
 use nexus_ids::NodeId;
 
+use crate::conversation::mail::resealing::Unsealed;
 use crate::conversation::mail::threads::Thread;
 use crate::conversation::mail::{Envelope, Inbox, Location, MailTotals, Text};
 use crate::kernel::tables::{Table, TableId};
@@ -42,5 +43,9 @@ pub(crate) const UNREAD_BY_THREAD: Table<(String, String, u64), ()> =
 /// The inboxes of agents with read messages that eviction has not examined: the id of the first of
 /// those, whose inbox.
 pub(crate) const EVICTABLE: Table<(u64, String), ()> = Table::new(TableId::Evictable);
+/// The messages that have to be sealed again, by id.
+pub(crate) const UNSEALED: Table<u64, Unsealed> = Table::new(TableId::Unsealed);
+/// The number of times that each person has deleted messages.
+pub(crate) const DELETIONS: Table<String, u64> = Table::new(TableId::MailDeletions);
 /// The inboxes that are nearly full.
 pub(crate) const NEARLY_FULL: Table<String, ()> = Table::new(TableId::NearlyFullInboxes);

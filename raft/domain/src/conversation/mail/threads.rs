@@ -313,8 +313,9 @@ pub fn message(state: &dyn Read, id: u64) -> Result<Stored, Fault> {
     let envelope = tables::ENVELOPES.require(state, (&owner, number))?;
     let inbox = tables::INBOXES.require(state, &owner)?;
     let of_copy = envelope.forwarded_as.map(|_| receipt(state, &envelope.from, id)).transpose()?;
+    let text = tables::TEXTS.get(state, (&owner, number))?;
     Ok(Stored {
-        text: tables::TEXTS.get(state, (&owner, number))?.map(|row| row.text),
+        text: text.map(|text| text.show(state, &envelope)).transpose()?,
         state: of_copy.flatten().map_or(inbox.receipt_state(number, &envelope), |it| it.state),
         is_unread: is_person(&owner) && inbox.is_unread(number, &envelope),
         to: owner,

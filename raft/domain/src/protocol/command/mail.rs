@@ -6,8 +6,10 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::Confirmation;
+use crate::protocol::sealed::Sealed;
 
-/// Commands of direct messages.
+/// Commands of direct messages. A node never proposes `Send`, `Reply` or `Broadcast`: it turns them
+/// into `SendSealed`. The logs of earlier releases have them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum MailCommand {
     /// Sends a message to a conversation's inbox.
@@ -140,6 +142,57 @@ pub enum MailCommand {
         #[n(2)]
         is_abandoned: Option<bool>,
     },
+    /// Sends, replies or broadcasts a sealed text.
+    #[n(57)]
+    SendSealed(#[n(0)] SealedMail),
+    /// Replaces the texts of messages with boxes for the present owners of their sides.
+    #[n(58)]
+    Reseal {
+        /// The id and the new box of each message, at most 200.
+        #[n(0)]
+        messages: Vec<(u64, Sealed)>,
+    },
+}
+
+/// The address of a sealed message.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Destination {
+    /// A conversation, as in [`MailCommand::Send`].
+    #[n(0)]
+    Peer(#[n(0)] String),
+    /// The sender of this message, as in [`MailCommand::Reply`].
+    #[n(1)]
+    Answer(#[n(0)] u64),
+    /// The agents in a folder, as in [`MailCommand::Broadcast`].
+    #[n(2)]
+    Folder(#[n(0)] String),
+}
+
+/// A message whose text the state machine cannot read.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SealedMail {
+    /// The address.
+    #[n(0)]
+    pub to: Destination,
+    /// The text, once for each owner of a recipient. Its sender can open all boxes. A recipient
+    /// without a box gets the first one, which is sealed again later.
+    #[n(1)]
+    pub boxes: Vec<Sealed>,
+    /// The length of the plain text in bytes.
+    #[n(2)]
+    pub bytes: u64,
+    /// True if the sender wants an answer.
+    #[n(3)]
+    pub expects_reply: bool,
+    /// True if the text has a question mark, or the sender says that it asks.
+    #[n(4)]
+    pub is_question: bool,
+    /// True if the message may wake the reader or hold its turn.
+    #[n(5)]
+    pub wake: bool,
+    /// True if the sender wants to be notified once when the reader's turn ends.
+    #[n(6)]
+    pub notify_when_idle: bool,
 }
 
 impl MailCommand {
@@ -156,6 +209,12 @@ impl MailCommand {
             Self::Prompted { .. } => "mail_prompted",
             Self::MarkSeen { .. } => "mail_mark_seen",
             Self::Delete { .. } => "mail_delete",
+            Self::SendSealed(mail) => match mail.to {
+                Destination::Peer(_) => "mail_send",
+                Destination::Answer(_) => "mail_reply",
+                Destination::Folder(_) => "mail_broadcast",
+            },
+            Self::Reseal { .. } => "mail_reseal",
         }
     }
 }

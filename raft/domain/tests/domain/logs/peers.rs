@@ -1,15 +1,16 @@
 //! A log with an instance that becomes a peer, a session that replaces another,
 //! messages that were shown, seen or deleted, and loop protection.
 
-use nexus_domain::command::mail::MailCommand;
+use nexus_domain::command::mail::{Destination, MailCommand, SealedMail};
 use nexus_domain::command::{Client, Command, ConversationCommand};
+use nexus_domain::sealed::{OVERHEAD_BYTES, PublicKey, Sealed};
 use nexus_domain::{Entry, Reply};
 
 use super::owners::{ALPHA, ANNA, BETA, Owners, Sender, WORKER};
 use super::ownership;
 
 /// The number of commands that only this log has.
-pub(crate) const COMMANDS: usize = 7;
+pub(crate) const COMMANDS: usize = 9;
 /// An instance, which is no peer at the start.
 pub(crate) const BOT: Sender = (BETA.0, "mcp-bot");
 /// An agent on the other machine than [`WORKER`].
@@ -38,6 +39,10 @@ pub(crate) fn log() -> Vec<Entry> {
     let seen = send(&mut owners, PEER, ANNA, "Done.");
     owners.run(ANNA, mark_seen(&[seen]));
     owners.run(ANNA, delete(PEER, seen));
+
+    let keys = [PublicKey([1; 32]), PublicKey([2; 32])];
+    owners.run(ANNA, sealed_message(PEER, sealed("Hello.", keys)));
+    owners.run(ALPHA, reseal(seen + 1, sealed("Hello.", keys)));
     owners.entries
 }
 
@@ -75,6 +80,27 @@ pub(crate) fn message(to: &str, text: &str, is_question: Option<bool>) -> Comman
         notify_when_idle: false,
         is_question,
     })
+}
+
+/// Returns a box of the right length. The state machine never looks inside.
+pub(crate) fn sealed(text: &str, [from, to]: [PublicKey; 2]) -> Sealed {
+    Sealed { from, to, bytes: [[0; OVERHEAD_BYTES].as_slice(), text.as_bytes()].concat() }
+}
+
+pub(crate) fn sealed_message((_, to): Sender, sealed: Sealed) -> Command {
+    Command::Mail(MailCommand::SendSealed(SealedMail {
+        to: Destination::Peer(to.into()),
+        bytes: sealed.text_bytes() as u64,
+        boxes: vec![sealed],
+        expects_reply: true,
+        is_question: true,
+        wake: true,
+        notify_when_idle: false,
+    }))
+}
+
+pub(crate) fn reseal(message: u64, sealed: Sealed) -> Command {
+    Command::Mail(MailCommand::Reseal { messages: vec![(message, sealed)] })
 }
 
 pub(crate) fn appear(name: &str) -> Command {

@@ -10,12 +10,10 @@ use crate::conversation::questions;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::limits::questions::WAITS_MAX;
-use crate::protocol::limits::team;
 use crate::protocol::reply::IdRange;
 use crate::work::tasks::model::{Hold, PeerWaits, Stage, Step, StepKind, Workflow};
 use crate::work::tasks::scheduling::scheduler;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
-use crate::work::tasks::updates::text_parts;
 
 /// The reason why a task whose agent keeps waiting needs a person.
 const TOO_MANY_WAITS: &str = "its agent has waited for an answer ten times without finishing";
@@ -98,13 +96,13 @@ pub(crate) fn end(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<
         waits.upto = range.upto.max(range.after);
         let agent: String = waits.agent.clone();
         mail::mark_announced(context, &agent, range.upto)?;
-    }
-    let messages = heard_messages(context.state, &update.workflow)?;
-    // A step for each would not fit the entry.
-    if let Some(Message { envelope, text, .. }) = messages.into_iter().next_back() {
-        let text = text_parts::keep(context.state, update.task.id, text, team::NOTE_CHARS_MAX)?;
-        let step = update.step(context, StepKind::Heard, &text)?;
-        update.push_step(context.state, &Step { by: envelope.from, machine: None, ..step })?;
+
+        // The history is shared, so it names the sender without the text. A step for each message
+        // would not fit the entry.
+        if let Some(by) = mail::last_sender(context.state, &agent, range)? {
+            let step = update.step(context, StepKind::Heard, "")?;
+            update.push_step(context.state, &Step { by, machine: None, ..step })?;
+        }
     }
     scheduler::give_back(context, update)
 }

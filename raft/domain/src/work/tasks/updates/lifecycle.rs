@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use nexus_ids::TaskId;
 
-use crate::conversation::people;
+use crate::conversation::{mail, people};
 use crate::kernel::context::Context;
 use crate::kernel::store::{Fault, Read};
 use crate::kernel::tally;
@@ -81,6 +81,12 @@ impl TaskUpdate {
         // The prompt has all comments so far, but a recheck may need no prompt.
         if work.code.as_ref().is_none_or(|code| !code.is_recheck) {
             work.has_new_comment = false;
+        }
+        // The prompt has the messages that ended a wait, so its machine has to open them.
+        if let (Some(waits), Some(started)) = (&work.waits, &work.started)
+            && waits.after < waits.upto
+        {
+            mail::resealing::follow_task(context, &waits.agent, waits.after, started.node)?;
         }
         work.began_tick = context.now.tick;
         work.began_at = context.now.at;

@@ -1,0 +1,90 @@
+//! The queries of a node that seals a new message.
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use super::commands::{find_asker, find_recipient};
+use super::{bodies, broadcasts, envelope};
+use crate::conversation::mail::tables;
+use crate::conversation::ownership::owner_of_caller;
+use crate::conversation::people;
+use crate::kernel::context::CommandError;
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::protocol::command::mail::Destination;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
+use crate::protocol::{limits, texts};
+
+/// Checks the length of a message, which `apply` cannot do once it is sealed.
+///
+/// # Errors
+/// The refusal of a text that is empty or too long.
+pub fn check_text(text: &str) -> Result<(), Rejection> {
+    texts::check_message(text)
+}
+
+/// Returns the owners of the recipients of a message; none if this state would refuse the address.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn addressees(
+    state: &dyn Read,
+    sender: &str,
+    to: &Destination,
+    bytes: usize,
+) -> Result<BTreeSet<String>, Fault> {
+    let recipients = match to {
+        Destination::Peer(to) if to.len() > limits::ACTOR_ID_BYTES_MAX => Ok(Vec::new()),
+        Destination::Peer(to) if people::unregistered_owner(state, to)?.is_some() => {
+            return Ok(BTreeSet::from([to.clone()]));
+        }
+        Destination::Peer(to) => find_recipient(state, to).map(|row| vec![row]),
+        Destination::Answer(id) => find_asker(state, sender, *id).map(|(row, _)| vec![row]),
+        Destination::Folder(folder) => broadcasts::recipients(state, sender, folder, bytes),
+    };
+    let recipients = match recipients {
+        Ok(recipients) => recipients,
+        Err(CommandError::Refused(_)) => Vec::new(),
+        Err(CommandError::Fault(fault)) => return Err(fault),
+    };
+
+    let mut owners = BTreeSet::new();
+    for recipient in recipients {
+        owners.extend(owner_of_caller(state, &recipient.id)?);
+    }
+    Ok(owners)
+}
+
+/// Returns the text of the message that got a reply from the log; `None` if it is deleted, or this
+/// node cannot open it.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn sent_text(state: &dyn Read, sender: &str, reply: &Reply) -> Result<Option<String>, Fault> {
+    let id = if let Reply::Sent { id, .. } = reply {
+        Some(*id)
+    } else if let Reply::Broadcast { id, .. } = reply {
+        recent_copy(state, sender, *id)?
+    } else {
+        None
+    };
+    let Some(id) = id else { return Ok(None) };
+    Ok(bodies::by_id(state, id)?.and_then(|text| text.open(state)))
+}
+
+/// Returns the id of a copy of a broadcast, among its sender's recent messages.
+fn recent_copy(state: &dyn Read, sender: &str, broadcast: u64) -> Result<Option<u64>, Fault> {
+    let range = tables::SENT.prefix_range::<String>(sender);
+    let keys = tables::SENT.keys(state, range, Direction::Reverse);
+    for key in keys.take(limits::TAKE_SCAN_ROWS_MAX) {
+        let (_, id) = key?;
+        match envelope(state, id)?.and_then(|(_, it)| it.broadcast) {
+            Some(other) if other == broadcast => return Ok(Some(id)),
+            Some(other) if other < broadcast => break,
+            Some(_) | None => {}
+        }
+    }
+    Ok(None)
+}

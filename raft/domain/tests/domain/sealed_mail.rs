@@ -1,0 +1,114 @@
+//! Sealed direct messages: who may take them, and who seals them again.
+
+use nexus_domain::command::keys::{KeyCopy, KeyUpdate};
+use nexus_domain::command::{ClusterCommand, Command, MailCommand};
+use nexus_domain::limits::keys::COPY_BYTES;
+use nexus_domain::mail::resealing;
+use nexus_domain::sealed::{OVERHEAD_BYTES, PublicKey, Sealed};
+use nexus_domain::{Direction, Fault, KeyRange, Read, Reply, Rows, invariants, mail};
+
+use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners, Sender, WORKER};
+use crate::logs::ownership;
+use crate::logs::peers::{PEER, reseal, sealed, sealed_message, send, start};
+
+const ANNAS_KEY: PublicKey = PublicKey([1; 32]);
+const BENS_KEY: PublicKey = PublicKey([2; 32]);
+const CARLS_KEY: PublicKey = PublicKey([3; 32]);
+
+/// The state as a node with one secret key reads it.
+struct WithKey<'a>(&'a Owners, PublicKey);
+
+impl Read for WithKey<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+        Read::get(&self.0.store, key)
+    }
+
+    fn scan(&self, range: KeyRange, direction: Direction) -> Rows<'_> {
+        Read::scan(&self.0.store, range, direction)
+    }
+
+    fn unseal(&self, sealed: &Sealed) -> Option<String> {
+        let text = String::from_utf8(sealed.bytes[OVERHEAD_BYTES..].to_vec()).unwrap();
+        (self.has_secret(&sealed.from) || self.has_secret(&sealed.to)).then_some(text)
+    }
+
+    fn has_secret(&self, key: &PublicKey) -> bool {
+        *key == self.1
+    }
+}
+
+fn publish(owners: &mut Owners, node: Sender, key: PublicKey) {
+    let machine = PublicKey(key.0.map(|byte| byte + 100));
+    let copies = vec![KeyCopy { key, to: machine, bytes: vec![0; COPY_BYTES] }];
+    let update = KeyUpdate { machine, new_key: Some(key), copies };
+    owners.run(node, Command::Cluster(ClusterCommand::UpdateKeys(update)));
+}
+
+/// Returns what a person's node has to seal: the text, and the key for which.
+fn work(owners: &Owners, person: &str, key: PublicKey) -> Vec<(String, PublicKey)> {
+    let batch = resealing::next_batch(&WithKey(owners, key), person, 0).unwrap();
+    batch.messages.into_iter().map(|(_, text, key)| (text, key)).collect()
+}
+
+/// Returns the number of messages that a `Take` gets.
+fn take(owners: &mut Owners, reader: Sender) -> u64 {
+    let take = MailCommand::Take { limit: 50, confirmation: None, is_late: None };
+    let Reply::Taken { fresh, .. } = owners.run(reader, Command::Mail(take)) else { panic!() };
+    fresh.upto - fresh.after
+}
+
+fn assert_all_sealed(owners: &Owners) {
+    assert_eq!(resealing::conditions(&owners.store).unwrap(), None);
+    assert_eq!(invariants::check(&owners.store).unwrap(), Vec::<String>::new());
+}
+
+#[test]
+fn message_to_a_person_without_a_key_waits_until_its_sender_seals_it_again() {
+    let mut owners = start();
+    publish(&mut owners, ALPHA, ANNAS_KEY);
+    owners.run(WORKER, sealed_message(PEER, sealed("Which fee?", [ANNAS_KEY; 2])));
+    let id = mail::last_id(&owners.store).unwrap();
+    assert_eq!(work(&owners, ANNA.1, ANNAS_KEY), []);
+
+    publish(&mut owners, BETA, BENS_KEY);
+    let waiting = mail::waiting(&WithKey(&owners, BENS_KEY), PEER.1, 0, 5).unwrap();
+    assert_eq!((waiting.fresh, waiting.wake), (0, false));
+    assert!(mail::is_next_locked(&WithKey(&owners, BENS_KEY), PEER.1).unwrap());
+    assert_eq!(take(&mut owners, PEER), 0);
+
+    // Only a machine that can open the message may replace it.
+    assert_eq!(work(&owners, BEN.1, BENS_KEY), []);
+    owners.run(BETA, reseal(id, sealed("Any fee.", [BENS_KEY, ANNAS_KEY])));
+    assert_eq!(work(&owners, ANNA.1, ANNAS_KEY), [("Which fee?".into(), BENS_KEY)]);
+
+    owners.run(ALPHA, reseal(id, sealed("Which fee?", [ANNAS_KEY, BENS_KEY])));
+    let waiting = mail::waiting(&WithKey(&owners, BENS_KEY), PEER.1, 0, 5).unwrap();
+    assert_eq!((waiting.headings[0].first_line.as_str(), waiting.wake), ("Which fee?", true));
+    assert_eq!(take(&mut owners, PEER), 1);
+    assert_all_sealed(&owners);
+}
+
+#[test]
+fn plain_message_is_sealed_by_one_of_its_sides_once_both_have_a_key() {
+    let mut owners = start();
+    let gamma = ownership::join(&mut owners, "gamma");
+    owners.run(gamma, ownership::claim("person:carl"));
+    publish(&mut owners, gamma, CARLS_KEY);
+    publish(&mut owners, ALPHA, ANNAS_KEY);
+    let id = send(&mut owners, WORKER, PEER, "The fee is 2%.");
+    assert_eq!(work(&owners, ANNA.1, ANNAS_KEY), [], "Ben would lose the message");
+
+    publish(&mut owners, BETA, BENS_KEY);
+    let (to, envelope) = mail::envelope(&owners.store, id).unwrap().unwrap();
+    assert!(!mail::is_own(&WithKey(&owners, CARLS_KEY), &to, &envelope).unwrap());
+    assert_eq!(work(&owners, "person:carl", CARLS_KEY), []);
+    owners.run(gamma, reseal(id, sealed("The fee is 2%.", [CARLS_KEY, BENS_KEY])));
+    owners.run(BETA, reseal(id, sealed("The fee is 2%.", [BENS_KEY, CARLS_KEY])));
+    assert_eq!(work(&owners, BEN.1, BENS_KEY), [("The fee is 2%.".into(), ANNAS_KEY)]);
+
+    owners.run(BETA, reseal(id, sealed("The fee is 2%.", [BENS_KEY, ANNAS_KEY])));
+    let text = |key| mail::message(&WithKey(&owners, key), PEER.1, id).unwrap().unwrap().text;
+    assert_eq!([ANNAS_KEY, BENS_KEY].map(text), ["The fee is 2%."; 2]);
+    assert_eq!(text(CARLS_KEY), mail::LOCKED);
+    assert_all_sealed(&owners);
+}

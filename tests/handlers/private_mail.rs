@@ -1,0 +1,117 @@
+//! The direct messages of colleagues: only the machines of both sides can read them.
+
+use std::fs;
+use std::path::Path;
+
+use nexus_domain::command::MailCommand;
+use nexus_domain::{Actor, Command, mail};
+use nexus_raft::Request;
+use nexus_tests::api::mail::register;
+use nexus_tests::api::{call, codex, texts};
+use nexus_tests::call::Caller;
+use nexus_tests::process::TIMEOUT;
+use nexus_tests::wait;
+use serde_json::json;
+
+use crate::node::{Node, converge, three_colleagues};
+
+/// Returns whether a file in or below a folder has a text.
+fn has_text(folder: &Path, text: &str) -> bool {
+    fs::read_dir(folder).into_iter().flatten().flatten().any(|entry| {
+        let bytes = fs::read(entry.path()).unwrap_or_default();
+        bytes.windows(text.len()).any(|it| it == text.as_bytes()) || has_text(&entry.path(), text)
+    })
+}
+
+/// Returns the texts of all messages, as a node can read them.
+fn stored_texts(node: &Node) -> Vec<String> {
+    let all = node.cluster().read_local(|view| mail::all(view).collect::<Result<Vec<_>, _>>());
+    all.unwrap().into_iter().filter_map(|(.., text)| text).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn third_machine_stores_a_message_and_its_reply_unread() {
+    let [desk, lap, guest] = three_colleagues(["desk", "lap", "guest"]).await;
+    register(&lap, &codex("b"), "b").await;
+    let sent = call(&desk, &codex("a"), "send", json!({"to": "b", "text": "zeppelin?"})).await;
+    let read = call(&lap, &codex("b"), "read", json!({"waitSeconds": 10})).await;
+    assert_eq!(texts(&read), ["zeppelin?"]);
+    assert_eq!(read["messages"][0]["isQuestion"], true);
+
+    let reply = json!({"messageId": sent["messageId"], "text": "zeppelin it is"});
+    call(&lap, &codex("b"), "reply", reply).await;
+    let read = call(&desk, &codex("a"), "read", json!({"waitSeconds": 10})).await;
+    assert_eq!(texts(&read), ["zeppelin it is"]);
+
+    call(&desk, &codex("a"), "send_message", json!({"message": "balloon"})).await;
+    converge(&[&desk, &lap, &guest], TIMEOUT).await;
+    assert_eq!(stored_texts(&guest), [mail::LOCKED; 2]);
+    assert!(has_text(guest.data(), "balloon"), "the search finds a shared text");
+    assert!(!has_text(guest.data(), "zeppelin"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn broadcast_opens_only_for_the_owners_of_its_recipients() {
+    let [desk, lap, guest] = three_colleagues(["desk", "lap", "guest"]).await;
+    register(&desk, &codex("c"), "c").await;
+    register(&lap, &codex("b"), "b").await;
+    call(&desk, &codex("a"), "broadcast", json!({"text": "zeppelin"})).await;
+    for (node, reader) in [(&lap, codex("b")), (&desk, codex("c"))] {
+        let read = call(node, &reader, "read", json!({"waitSeconds": 10})).await;
+        assert_eq!(texts(&read), ["zeppelin"]);
+    }
+
+    converge(&[&desk, &lap, &guest], TIMEOUT).await;
+    assert_eq!(stored_texts(&guest), [mail::LOCKED; 2]);
+    assert!(!has_text(guest.data(), "zeppelin"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retry_has_one_effect_and_another_text_of_the_same_length_is_refused() {
+    let node = Node::bootstrap("desk").await;
+    register(&node, &codex("b"), "b").await;
+    let sender = codex("a");
+    for tool in ["send", "broadcast"] {
+        let send = async |text: &str| {
+            let args = if tool == "send" {
+                json!({"to": "b", "text": text})
+            } else {
+                json!({"text": text})
+            };
+            node.http().call_as(&sender, tool, args, Some(tool)).await
+        };
+        let first = send("Merge it.").await.unwrap();
+        let again = send("Merge it.").await.unwrap();
+        for id in ["messageId", "broadcastId"] {
+            assert_eq!(again.get(id), first.get(id));
+        }
+        let refusal = format!("{:?}", send("Close it.").await.unwrap_err());
+        assert!(refusal.contains("another call"), "{refusal}");
+    }
+    assert_eq!(stored_texts(&node), ["Merge it."; 2]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleted_messages_leave_the_search_index_without_another_search() {
+    let node = Node::bootstrap("desk").await;
+    let ben = Caller::Other("person:ben".into());
+    register(&node, &codex("b"), "b").await;
+    call(&node, &ben, "send", json!({"to": "b", "text": "zeppelin"})).await;
+
+    let indexes = node.data().join("search");
+    wait::until("the indexed message", TIMEOUT, async || {
+        let found = node.http().get("/api/messages?by=person:ben&words=zeppelin").await.unwrap();
+        if has_text(&indexes, "zeppelin") { Ok(()) } else { Err(found) }
+    })
+    .await;
+
+    let command =
+        MailCommand::Delete { with: "codex:b".into(), upto: u64::MAX, is_abandoned: None };
+    let actor = Actor::Caller("person:ben".into());
+    let request = Request { actor, id: None, command: Command::Mail(command) };
+    node.cluster().propose(request).await.unwrap();
+    wait::until("the deleted index", TIMEOUT, async || {
+        if has_text(&indexes, "zeppelin") { Err("the index has the word") } else { Ok(()) }
+    })
+    .await;
+}
