@@ -30,7 +30,7 @@ use crate::core::Core;
 use crate::core::ask_handler::{AskError, AskHandler};
 use crate::core::condition::LeaveStage;
 use crate::core::credentials::CertificateStatus;
-use crate::jobs::{conflicts, conversion, duties, raft_status, renewal, upkeep};
+use crate::jobs::{conflicts, conversion, duties, raft_status, renewal, scrubbing, upkeep};
 use crate::leader::{campaigns, catch_up, compare, disk, ticks, timing};
 use crate::membership::{runner, signers};
 use crate::messages::Call;
@@ -539,6 +539,7 @@ pub(crate) fn spawn_jobs(
     jobs.spawn_core("catch up", until_stopped(core, catch_up::run(core.clone())));
     jobs.spawn_core("compare", until_stopped(core, compare::run(core.clone())));
     jobs.spawn_core("upkeep", until_stopped(core, upkeep::run(core.clone())));
+    jobs.spawn_core("scrubbing", until_stopped(core, scrubbing::run(core.clone())));
     jobs.spawn_core("disk", until_stopped(core, disk::watch_disk(core.clone())));
     let handover = Cluster { core: core.clone(), quic: None }.hand_over_in_dark_wakes();
     jobs.spawn_core("dark wakes", until_stopped(core, handover));

@@ -123,6 +123,11 @@ impl LogStore {
         lock(&self.inner.memory).purged
     }
 
+    /// Rewrites the files without the purged entries. Blocks on the disk.
+    pub(crate) fn compact(&self) {
+        self.inner.db.compact_range(None::<&[u8]>, None::<&[u8]>);
+    }
+
     /// Returns the size in bytes of the entries after an index; it is the same after a restart.
     pub(crate) fn bytes_after(&self, index: u64) -> u64 {
         lock(&self.inner.memory).milestones.bytes_after(index)
