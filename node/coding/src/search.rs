@@ -64,6 +64,12 @@ impl ClusterSearch {
         }
     }
 
+    /// Deletes outdated indexes of direct messages, until the node stops.
+    #[boxed]
+    pub async fn clean_up(self: Arc<Self>, token: nexus_rt::CancellationToken) {
+        token.run_until_cancelled(self.mail.clean_up()).await;
+    }
+
     /// Searches on behalf of `by`. Machines that fail or refuse are named in the results.
     pub async fn search(&self, by: &str, request: SearchRequest<'_>) -> Results {
         self.search_translated(by, &request, untranslated).await

@@ -12,7 +12,8 @@
 //!
 //! Only a search updates an index, so writes never wait for one, and a node on which nobody
 //! searches has none. An index is derived data: if it is deleted, damaged or of another format, the
-//! next search builds it again.
+//! next search builds it again. An index of direct messages is deleted when one of them is, because
+//! Tantivy keeps the words of a deleted entry in its files.
 
 mod index;
 mod mail;

@@ -1,21 +1,26 @@
 //! The indexes of direct messages. Each person who searches has one, with only their own messages,
-//! so neither hits nor scores can reveal those of others.
+//! so neither hits nor scores can reveal those of others. Only the people of this machine's owner
+//! have one.
 //!
 //! A source is one thread. Messages are added at its end, and deleted from its start.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_contract::ApiError;
+use nexus_contract::browsers::PERSON;
 use nexus_contract::search::{Excerpt, Hit, Kind};
 use nexus_domain::chat::CLUSTER;
 use nexus_domain::mail::threads::{self, POINTERS, Stored};
-use nexus_domain::{Fault, Read, mail};
+use nexus_domain::ownership::owner_of_caller;
+use nexus_domain::people::is_person;
+use nexus_domain::{Fault, NodeId, Read, cluster, conversations, mail};
 use nexus_node_core::{Context, errors};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
-use nexus_raft::{Cluster, View};
+use nexus_raft::{Cluster, Hint, View};
 use nexus_rt::boxed;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +35,10 @@ use crate::{FOLDER, Matches};
 const NO_NOTIFICATION: &str = "/written";
 /// The number of messages that one read of the state loads.
 const STEP: usize = 64;
+/// The start of the folder name of each index.
+const FOLDER_PREFIX: &str = "messages-";
+/// The least time between two checks for outdated indexes.
+const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A search of a person's direct messages.
 #[derive(Debug, Clone, Copy)]
@@ -50,7 +59,7 @@ pub struct MessageSearch<'a> {
 #[derive(Debug)]
 pub struct MailIndex {
     context: Context,
-    /// The index of each person with messages who has searched on this machine.
+    /// The index of each person with messages who has searched on this machine, by its folder.
     indexes: Mutex<BTreeMap<String, Arc<Updater<Mail>>>>,
 }
 
@@ -98,16 +107,82 @@ impl MailIndex {
     /// Returns a person's index; `None` if they have neither messages nor an index.
     fn updater(&self, person: &str) -> Result<Option<Arc<Updater<Mail>>>, ApiError> {
         let Context { cluster, data, jobs, .. } = &self.context;
-        let folder = data.join(FOLDER).join(format!("messages-{:016x}", hash(&person)));
+        let name = cluster.read_local(|view| folder_name(view, cluster.node(), person));
+        let Some(name) = name.map_err(errors::read_failed)? else { return Ok(None) };
+        let folder = data.join(FOLDER).join(&name);
         let first = cluster.read_local(|view| threads::of_person(view, person).next().transpose());
         if first.map_err(errors::read_failed)?.is_none() && !folder.exists() {
             return Ok(None);
         }
         let new = || Mail { cluster: cluster.clone(), person: person.to_owned() };
         let mut indexes = nexus_rt::lock(&self.indexes);
-        let updater =
-            indexes.entry(person.to_owned()).or_insert_with(|| Updater::new(new(), folder, jobs));
+        let updater = indexes.entry(name).or_insert_with(|| Updater::new(new(), folder, jobs));
         Ok(Some(Arc::clone(updater)))
+    }
+
+    /// Deletes each index that has deleted messages, or those of another owner. Never returns.
+    #[boxed]
+    pub async fn clean_up(&self) {
+        loop {
+            let mut hints = self.context.cluster.background_hints();
+            match self.delete_outdated().await {
+                Ok(false) => {
+                    let _any_change: Result<Hint, _> = hints.recv().await;
+                }
+                // An update that was under way may have written the folder again.
+                Ok(true) => {}
+                Err(error) => tracing::warn!(%error, "cannot delete an outdated search index"),
+            }
+            tokio::time::sleep(CLEAN_UP_INTERVAL).await;
+        }
+    }
+
+    /// Returns whether there was an outdated index.
+    async fn delete_outdated(&self) -> Result<bool, ApiError> {
+        let Context { cluster, data, jobs, .. } = &self.context;
+        let root = data.join(FOLDER);
+        let entries = fs::read_dir(&root).into_iter().flatten().flatten();
+        let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+        let mut outdated: Vec<_> = names.filter(|name| name.starts_with(FOLDER_PREFIX)).collect();
+        if outdated.is_empty() {
+            return Ok(false);
+        }
+
+        let current = cluster.read_local(|view| current_folders(view, cluster.node()));
+        let current = current.map_err(errors::read_failed)?;
+        outdated.retain(|name| !current.contains(name));
+        for name in &outdated {
+            nexus_rt::lock(&self.indexes).remove(name);
+            let folder = root.join(name);
+            let deleted = jobs.blocking("delete search index", move || fs::remove_dir_all(folder));
+            deleted.await.map_err(ApiError::internal)?.map_err(ApiError::internal)?;
+        }
+        Ok(!outdated.is_empty())
+    }
+}
+
+/// Returns the folder of a person's index, which changes with each deletion of their messages;
+/// `None` if the person belongs to another owner than the machine.
+fn folder_name(state: &dyn Read, node: NodeId, person: &str) -> Result<Option<String>, Fault> {
+    if owner_of_caller(state, person)? != cluster::owner_of(state, node)? {
+        return Ok(None);
+    }
+    let deletions = mail::deletions(state, person)?;
+    Ok(Some(format!("{FOLDER_PREFIX}{:016x}", hash(&(person, deletions)))))
+}
+
+/// Returns the folders of the indexes that this machine may have.
+fn current_folders(state: &dyn Read, node: NodeId) -> Result<Vec<String>, Fault> {
+    let mut folders = Vec::new();
+    let mut after = PERSON.to_owned();
+    loop {
+        let mut page = conversations::walk(state, &after, STEP)?;
+        page.retain(|row| is_person(&row.id));
+        for row in &page {
+            folders.extend(folder_name(state, node, &row.id)?);
+        }
+        let Some(last) = page.pop() else { return Ok(folders) };
+        after = last.id;
     }
 }
 
@@ -233,16 +308,22 @@ impl Content for Mail {
         let Some(current) = current else { return Ok(None) };
 
         let keys = if with == CLUSTER { vec![with] } else { vec![with, NO_NOTIFICATION] };
+        let mut extent = *current;
         loop {
             let page = self.read(|view| {
                 let mut ids = threads::after(view, (&self.person, with), after, STEP)?;
                 ids.retain(|id| *id <= current.newest);
                 ids.iter().map(|id| threads::message(view, *id)).collect::<Result<Vec<_>, _>>()
             })?;
-            let Some(last) = page.last() else { return Ok(Some(*current)) };
+            let Some(last) = page.last() else { return Ok(Some(extent)) };
             after = last.envelope.id;
             for Stored { envelope, text, .. } in &page {
                 let text = text.as_deref().unwrap_or_default();
+                // The next search indexes the thread again, because the key may have arrived.
+                if text == mail::LOCKED && self.read(|view| mail::is_locked(view, envelope.id))? {
+                    extent.at = 0;
+                    continue;
+                }
                 let place = Some(envelope.id);
                 let at = envelope.at;
                 batch.add(
