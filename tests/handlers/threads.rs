@@ -19,31 +19,21 @@ async fn send(node: &Node, by: &Caller, to: &str, words: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn thread_needs_permission_to_read_one_of_its_agents() {
+async fn thread_is_shown_only_to_the_owners_of_its_agents() {
     let [desk, lap, guest] = three_colleagues(["desk", "lap", "guest"]).await;
     register(&lap, &codex("b"), "b").await;
     send(&desk, &codex("a"), "b", "zeppelin").await;
-    for node in [&desk, &lap] {
-        assert!(sign_in(node, node.name()).await.get(THREAD).await.1.contains("zeppelin"));
+    for (node, name) in [(&desk, "ann"), (&lap, "ben")] {
+        assert!(sign_in(node, name).await.get(THREAD).await.1.contains("zeppelin"));
     }
+
+    desk.http().post(PATH_RIGHTS, &json!({"who": "guest", "rights": ["read"]})).await.unwrap();
     let session = sign_in(&guest, "mei").await;
-    for (grant, is_shown) in [
-        (json!({"who": "person:ben", "rights": ["read"]}), false),
-        (json!({"who": "guest", "rights": ["send"]}), false),
-        (json!({"who": "guest", "rights": ["read"], "agents": ["claude"]}), false),
-        (json!({"who": "guest", "rights": ["read"]}), false),
-        (json!({"who": "guest", "rights": []}), false),
-        (json!({"who": "guest", "rights": ["read"]}), true),
-        (json!({"who": "guest", "rights": []}), false),
-    ] {
-        desk.http().post(PATH_RIGHTS, &grant).await.unwrap();
-        for path in [THREAD.to_owned(), format!("{THREAD}&before=99"), format!("{THREAD}&q=zep")] {
-            let (status, page) = session.get(&path).await;
-            assert_eq!(status, if is_shown { 200 } else { 404 }, "{grant}");
-            assert_eq!(page.contains("zeppelin"), is_shown, "{grant}");
-        }
-        assert_eq!(session.get(LIST).await.1.contains("/chat/threads/"), is_shown, "{grant}");
+    for path in [THREAD.to_owned(), format!("{THREAD}&before=99"), format!("{THREAD}&q=zep")] {
+        let (status, page) = session.get(&path).await;
+        assert_eq!((status, page.contains("zeppelin")), (404, false), "{path}");
     }
+    assert!(!session.get(LIST).await.1.contains("/chat/threads/"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,15 +1,15 @@
-//! Threads: the direct messages between two agents, for people who may read either one's session.
+//! Threads: the direct messages between two agents, for the owners of those agents.
 //!
 //! All queries read the local state.
 
 use std::cmp::Reverse;
 
 use nexus_contract::ApiError;
-use nexus_domain::conversations::caller_row;
 use nexus_domain::mail::threads::{self, Pair, Side, Stored};
+use nexus_domain::ownership::owner_of_caller;
 use nexus_domain::people::is_person;
 use nexus_domain::tokens::token_of;
-use nexus_domain::{Fault, NodeId, agents, cluster};
+use nexus_domain::{Fault, cluster};
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
 use nexus_raft::View;
@@ -87,7 +87,7 @@ pub fn list(
     limit: usize,
 ) -> Result<ThreadList, ApiError> {
     let found = context.cluster.read_local(|view| {
-        let machines = readable_machines(context, view, person)?;
+        let owner = own_owner(context, view, person)?;
         let mut readable = Vec::new();
         let mut earlier = None;
         for (row, examined) in threads::recent(view, None, before.unwrap_or(u64::MAX)).zip(0..) {
@@ -96,7 +96,8 @@ pub fn list(
                 earlier = Some(row.place + 1);
                 break;
             }
-            readable.extend(readable_thread(view, &machines, &row)?.map(|it| (row.newest, it)));
+            readable
+                .extend(readable_thread(view, owner.as_deref(), &row)?.map(|it| (row.newest, it)));
         }
         readable.sort_by_key(|(newest, _)| Reverse(*newest));
         Ok(ThreadList { threads: readable.into_iter().map(|(_, it)| it).collect(), earlier })
@@ -121,9 +122,9 @@ pub fn page(
     }
     let pair = (one.min(other), one.max(other));
     let found = context.cluster.read_local(|view| {
-        let machines = readable_machines(context, view, person)?;
+        let owner = own_owner(context, view, person)?;
         let Some(row) = threads::get(view, pair)? else { return Ok(None) };
-        let Some(thread) = readable_thread(view, &machines, &row)? else { return Ok(None) };
+        let Some(thread) = readable_thread(view, owner.as_deref(), &row)? else { return Ok(None) };
         let span = match (words, window) {
             (Some(words), Window::Before(id)) => search(view, pair, id, words)?,
             (Some(words), _) => search(view, pair, u64::MAX, words)?,
@@ -135,8 +136,8 @@ pub fn page(
     found.map_err(errors::read_failed)
 }
 
-/// Returns the newest matches before a message. No index has threads, because the permission to
-/// read one can end at any time.
+/// Returns the newest matches before a message. No index has threads, because an agent can move to
+/// another owner at any time.
 fn search(view: &View<'_>, pair: Pair<'_>, before: u64, words: &str) -> Result<Span, Fault> {
     let mut span = Span::default();
     let mut bytes = 0;
@@ -170,34 +171,26 @@ fn matches(text: &str, search: &str) -> bool {
     })
 }
 
-/// Returns this machine, and those on which the log permits the person to read all sessions. Only
-/// the granting machine can evaluate a limited grant, or one from its settings.
-fn readable_machines(
-    context: &Context,
-    view: &View<'_>,
-    person: &str,
-) -> Result<Vec<NodeId>, Fault> {
-    let own = context.cluster.node();
-    let now = context.clock.wall_millis();
-    let mut machines = Vec::new();
-    for member in cluster::members(view)? {
-        if agents::level_at(view, member.id, own, Some(person), now)?.is_some() {
-            machines.push(member.id);
-        }
-    }
-    Ok(machines)
+/// Returns the owner of this machine, unless the person belongs to another one.
+fn own_owner(context: &Context, view: &View<'_>, person: &str) -> Result<Option<String>, Fault> {
+    let of_person = owner_of_caller(view, person)?;
+    let owner = cluster::owner_of(view, context.cluster.node())?;
+    Ok(owner.filter(|owner| of_person.is_none_or(|it| it == *owner)))
 }
 
-/// Describes a thread, if one of its agents runs on one of `machines`, or last ran there.
+/// Describes a thread, if one of its agents belongs to `owner`, or did when it was removed.
 fn readable_thread(
     view: &View<'_>,
-    machines: &[NodeId],
+    owner: Option<&str>,
     row: &threads::Thread,
 ) -> Result<Option<Thread>, Fault> {
-    // A token's agent only connects through its home, and runs elsewhere.
     let is_readable = |side: &Side| -> Result<bool, Fault> {
-        let home = caller_row(view, &side.id)?.map_or(side.home, |row| row.home);
-        Ok(token_of(&side.id).is_none() && machines.contains(&home))
+        let found = match owner_of_caller(view, &side.id)? {
+            // A token's agent only connects through its home, which may be a colleague's machine.
+            None if token_of(&side.id).is_none() => cluster::owner_of(view, side.home)?,
+            found => found,
+        };
+        Ok(owner.is_some() && found.as_deref() == owner)
     };
     if !is_readable(&row.own)? && !is_readable(&row.other)? {
         return Ok(None);

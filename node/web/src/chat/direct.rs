@@ -203,6 +203,8 @@ pub(crate) fn shown_text(visit: &Visit<'_>, message: &DirectMessageView) -> Opti
 /// Renders the text of a message, or a note that it was deleted.
 pub(super) fn text(text: Option<&str>) -> Markup {
     match text {
+        Some(nexus_domain::mail::LOCKED) => html! { p.muted { (strings::text_locked()) } },
+        Some(nexus_domain::mail::LOST) => html! { p.muted { (strings::text_lost()) } },
         Some(text) => markdown::render(text),
         None => html! { p.muted { (strings::text_deleted()) } },
     }

@@ -133,6 +133,7 @@ impl ChatList {
         html! {
             nav #chat-list.chat-list aria-label=(strings::all_chats()) {
                 (heading(strings::rooms(), "new-room", strings::new_room()))
+                p.chat-list-note.muted.small { (strings::shared_note()) }
                 @for room in self.rooms.iter().filter(is_room) {
                     @if room.id == GLOBAL {
                         @let symbol = ui::icon(lucide::LuGlobe);
@@ -157,6 +158,7 @@ impl ChatList {
                 }
                 (entry("/chat?view=meetings", ui::icon(lucide::LuList), strings::all_meetings(), 0))
                 (heading(strings::direct_messages(), "new-message", strings::new_message()))
+                p.chat-list-note.muted.small { (strings::private_note()) }
                 @for (id, name, unread) in self.conversations(visit) {
                     @let path = link(&["chat", "with", id]);
                     (entry(&path, ui::avatar(id, name), shown_name(id, name), unread))

@@ -17,6 +17,9 @@ catalogue! {
     meetings = "Meetings", "会议";
     votes = "Votes", "投票";
     direct_messages = "Direct messages", "私信";
+    shared_note = "Rooms and meetings are shared with every machine.", "房间和会议对所有机器公开。";
+    private_note = "Private: only the machines of both sides can read them.",
+        "私密：只有双方的机器能读取。";
     everyone = "Global chat", "全局聊天";
     all_meetings = "All meetings", "全部会议";
     all_votes = "All votes", "全部投票";
@@ -180,6 +183,12 @@ catalogue! {
     open_agent = "Open agent", "查看智能体";
     offline_hint = "Offline. Your messages are delivered later.", "对方离线。你的消息将稍后送达。";
     text_deleted = "An earlier version of nexus has deleted this text.", "正文已被旧版 nexus 删除。";
+    text_locked = "This message is encrypted, and this machine has no key for it yet. It opens \
+        when a machine of its sender or of its previous reader is online.",
+        "此消息已加密，本机尚无其密钥。发送者或原接收者的机器上线后即可打开。";
+    text_lost = "This message is encrypted for people who no longer have a machine in this \
+        cluster. Only one of their backups can open it.",
+        "此消息已加密，能读取它的成员在本集群中已没有机器。只有他们的备份能打开它。";
     all_conversations = "All conversations", "全部私信对话";
     earlier_conversations = "Earlier conversations", "更早的对话";
     search_conversation = "Search this conversation", "在此对话中搜索";
