@@ -186,9 +186,9 @@ catalogue! {
     text_locked = "This message is encrypted, and this machine has no key for it yet. It opens \
         when a machine of its sender or of its previous reader is online.",
         "此消息已加密，本机尚无其密钥。发送者或原接收者的机器上线后即可打开。";
-    text_lost = "This message is encrypted for people who no longer have a machine in this \
-        cluster. Only one of their backups can open it.",
-        "此消息已加密，能读取它的成员在本集群中已没有机器。只有他们的备份能打开它。";
+    text_lost = "This message is encrypted with a key that no machine of this cluster has. Only a \
+        backup of its sender or its recipient can open it.",
+        "此消息已加密，本集群中没有机器持有其密钥。只有发送者或接收者的备份能打开它。";
     all_conversations = "All conversations", "全部私信对话";
     earlier_conversations = "Earlier conversations", "更早的对话";
     search_conversation = "Search this conversation", "在此对话中搜索";

@@ -194,6 +194,25 @@ pub fn unlinked_keys(state: &dyn Read, person: &str) -> Result<Vec<PublicKey>, F
     Ok(unlinked.into_iter().collect())
 }
 
+/// Returns whether a chain of copies leads from the key of any member to a key.
+pub(crate) fn is_within_reach(state: &dyn Read, key: &PublicKey) -> Result<bool, Fault> {
+    let rows = MACHINE_KEYS.rows(state, MACHINE_KEYS.all(), Direction::Forward);
+    let machines = rows.map(|row| Ok(row?.1)).collect::<Result<BTreeSet<_>, Fault>>()?;
+    let mut seen = BTreeSet::new();
+    let mut pending = Vec::from([*key]);
+    while let Some(key) = pending.pop() {
+        if machines.contains(&key) {
+            return Ok(true);
+        }
+        if seen.insert(key)
+            && let Some(row) = PUBLISHED_KEYS.get(state, &key)?
+        {
+            pending.extend(row.copies.iter().map(|copy| copy.to));
+        }
+    }
+    Ok(false)
+}
+
 /// Returns whether `name` is `person`, or an earlier name of theirs.
 fn is_or_became(state: &dyn Read, name: &str, person: &str) -> Result<bool, Fault> {
     Ok(name == person || OWNER_NAMES.get(state, name)?.as_deref() == Some(person))

@@ -24,8 +24,8 @@ use crate::protocol::sealed::Sealed;
 pub const LOCKED: &str = "This message is encrypted, and this machine has no key for it yet. It \
                           opens when a machine of its sender or of its previous reader is online.";
 /// The text that is shown in place of a message that no machine can open.
-pub const LOST: &str = "This message is encrypted for people who no longer have a machine in this \
-                        cluster. Only one of their backups can open it.";
+pub const LOST: &str = "This message is encrypted with a key that no machine of this cluster has. \
+                        Only a backup of its sender or its recipient can open it.";
 
 /// A message's text.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -82,28 +82,20 @@ pub(super) fn by_id(state: &dyn Read, id: u64) -> Result<Option<Text>, Fault> {
     tables::TEXTS.get(state, (&owner, number))
 }
 
-/// Returns the people who can open a sealed text.
+/// Returns the people who can open a sealed text, under their present names.
 pub(super) fn holders(state: &dyn Read, sealed: &Sealed) -> Result<Vec<String>, Fault> {
-    let mut found = Vec::from_iter(keys::person_of_key(state, &sealed.from)?);
-    if sealed.to != sealed.from {
-        found.extend(keys::person_of_key(state, &sealed.to)?);
+    let mut found = Vec::new();
+    for key in [&sealed.from].into_iter().chain((sealed.to != sealed.from).then_some(&sealed.to)) {
+        if let Some(person) = keys::person_of_key(state, key)? {
+            found.push(owner_of_caller(state, &person)?.unwrap_or(person));
+        }
     }
     Ok(found)
 }
 
-/// Returns whether a person owns a machine of the cluster.
-pub(super) fn has_machine(state: &dyn Read, person: &str) -> Result<bool, Fault> {
-    Ok(cluster::members(state)?.iter().any(|member| member.owner.as_deref() == Some(person)))
-}
-
-/// Returns whether nobody who can open a text has a machine.
+/// Returns whether no machine has a key for a text, or will get one.
 pub(super) fn is_lost(state: &dyn Read, sealed: &Sealed) -> Result<bool, Fault> {
-    for person in holders(state, sealed)? {
-        if has_machine(state, &person)? {
-            return Ok(false);
-        }
-    }
-    Ok(true)
+    Ok(!keys::is_within_reach(state, &sealed.from)? && !keys::is_within_reach(state, &sealed.to)?)
 }
 
 /// Cuts a range of an inbox before its first locked message. Examines at most `limit` and 50.

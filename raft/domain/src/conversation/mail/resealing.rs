@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
-use super::bodies::{self, Text, has_machine, holders, sender_owner};
+use super::bodies::{self, Text, holders, sender_owner};
 use super::{Location, MailTotals, numbers};
 use crate::cluster::{self, keys};
 use crate::conversation::mail::tables::{self, MAIL_TOTALS, UNSEALED};
@@ -113,7 +113,16 @@ impl Case {
 /// Returns whether the owner of a reader can open a box.
 pub(super) fn is_for(state: &dyn Read, sealed: &Sealed, reader: &str) -> Result<bool, Fault> {
     let Some(owner) = owner_of_caller(state, reader)? else { return Ok(false) };
+    // This saves each new message the reads for earlier names, and for its sender.
+    if keys::person_of_key(state, &sealed.to)?.as_ref() == Some(&owner) {
+        return Ok(true);
+    }
     Ok(holders(state, sealed)?.contains(&owner))
+}
+
+/// Returns whether a person owns a machine of the cluster.
+fn has_machine(state: &dyn Read, person: &str) -> Result<bool, Fault> {
+    Ok(cluster::members(state)?.iter().any(|member| member.owner.as_deref() == Some(person)))
 }
 
 /// Returns whether a message is not yet sealed for its reader, who therefore must not take it.
