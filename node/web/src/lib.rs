@@ -142,10 +142,9 @@ pub(crate) fn is_page(path: &str) -> bool {
 /// Returns the routes of the web UI.
 pub(crate) fn routes() -> Router<Arc<WebUi>> {
     let page = || get(show).post(submit);
-    let enter_path = format!("/{ENTER}/{{key}}");
     let mut routes = Router::new()
         .route("/", page())
-        .route(&enter_path, get(sign_in))
+        .route(&format!("/{ENTER}/{{key}}"), get(sign_in))
         .route(&format!("/{FILES}/{{*name}}"), get(files::get))
         .route(&format!("/{LIVE}"), get(shared_stream))
         .route("/tasks/{id}/diff", get(task_diff))
