@@ -20,6 +20,8 @@ pub const HANG: u16 = 0;
 /// A request that has arrived.
 #[derive(Debug, Clone)]
 pub struct Request {
+    /// The request line, with the method and the path.
+    pub line: String,
     /// The headers, by their lower-case names.
     pub headers: BTreeMap<String, String>,
     /// The body.
@@ -92,6 +94,8 @@ impl Webhook {
 
 /// Serves one request, and returns its connection.
 async fn serve(mut stream: BufReader<TcpStream>, state: &Mutex<State>) -> Option<TcpStream> {
+    let mut first = String::new();
+    stream.read_line(&mut first).await.ok()?;
     let mut line = String::new();
     let mut headers = BTreeMap::new();
     while stream.read_line(&mut line).await.ok()? > "\r\n".len() {
@@ -104,7 +108,8 @@ async fn serve(mut stream: BufReader<TcpStream>, state: &Mutex<State>) -> Option
     stream.read_exact(&mut body).await.ok()?;
     let status = {
         let mut state = state.lock().unwrap();
-        state.requests.push(Request { headers, body: String::from_utf8(body).unwrap() });
+        let body = String::from_utf8(body).unwrap();
+        state.requests.push(Request { line: first, headers, body });
         state.statuses.pop_front().unwrap_or(200)
     };
     if status != HANG {

@@ -8,6 +8,7 @@ mod bus;
 mod load;
 mod mcp_processes;
 mod notifications;
+mod outsiders;
 mod people;
 mod projects;
 mod repo_speed;

@@ -14,6 +14,8 @@ const PROCESSES: &[&str] = &["api::", "cluster::", "clients::", "handlers::ten_y
 /// Those of their tests that `ops/test` runs. They need only git and curl. None is of `clients`,
 /// for which root needs a mount namespace, as a container may deny.
 const DEFAULT_PROCESSES: &[&str] = &[
+    "api::outsiders::every_tool_route_page_and_command_has_a_row",
+    "api::outsiders::marks::",
     "api::restarts::meetings::meeting_reaches_consensus_when_the_leader_dies_at_any_step",
     "api::transcripts::",
     "cluster::install_script::",
@@ -62,13 +64,18 @@ const TIMERS: &[&str] = &["nexus_raft::", "raft::", "nexus_transport::", "transp
 const BUSY_CLUSTERS: &[&str] = &["under_load", "::delays::", "::retention::"];
 /// Parts of the names of tests that need a core of their own: they read 100 MB of output, make
 /// thousands of calls to four nodes, or send 4,000 writes between heartbeats.
-const OWN_CORE: &[&str] =
-    &["long_lines_and_floods", "project_tools_reject_bad_input", "stalled_state_machine"];
+const OWN_CORE: &[&str] = &[
+    "long_lines_and_floods",
+    "outsiders_neither_read",
+    "project_tools_reject_bad_input",
+    "stalled_state_machine",
+];
 
 const PREREQUISITES: &[Prerequisite] = &[Prerequisite {
     probe: "bwrap --unshare-all --unshare-user --ro-bind / / --proc /proc true",
     reason: "the sandbox: bubblewrap is missing, or may not create user namespaces",
     tests: &[
+        "api::outsiders::outsiders_",
         "clients::agents::",
         "cluster::repos::action_requests::",
         "cluster::repos::sandbox::",
