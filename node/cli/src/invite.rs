@@ -29,6 +29,14 @@ Examples:
   nexus invite list             show the invites, and who used them
   nexus invite revoke k3f9qa    revoke a code";
 
+/// The security model, in the words with which the manual's page on security begins.
+const RULES_FOR_COLLEAGUES: &str = "Between you and its owner, these rules apply:
+  1. You act only from your own machines.
+  2. Your direct messages and webhooks can be read only on the machines of the people concerned;
+     rooms, meetings, tasks and documents are shared.
+  3. Another person's work needs your yes before it spends your tokens or lands in your repository.
+  4. A grant reaches only what it names.";
+
 /// Arguments of `nexus invite`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP, args_conflicts_with_subcommands = true)]
@@ -169,14 +177,13 @@ fn show(made: &NewInvite, is_witness: bool, out: &mut Out) {
     out.note(&format!("This machine is reachable at {}.", made.addresses.join(", ")));
     if made.mine {
         out.note(
-            "If it joins with --mine, it and your other machines grant each other the steer \
-             permission. Keep this code as secret as a password.",
+            "The new machine acts as you, and can read your direct messages and webhooks. If it \
+             joins with --mine, it and your other machines grant each other the steer permission. \
+             Keep this code as secret as a password.",
         );
     } else if !is_witness {
-        out.note(
-            "Its owner can read all shared data and repositories, and add tasks for your workers. \
-             Outside a sandbox, those run only with your consent.",
-        );
+        out.note(RULES_FOR_COLLEAGUES);
+        out.note("Every machine can also read the added repositories.");
     }
     if is_witness {
         out.note("A witness joins like any other machine. Keep it switched on.");

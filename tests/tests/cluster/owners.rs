@@ -192,3 +192,22 @@ async fn colleagues_can_be_messaged_before_their_first_command() {
     .await;
     assert!(mini.inbox(&[]).await.contains("Welcome, Eve."));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn invite_states_the_rules_for_a_colleague_but_not_for_an_own_machine() {
+    let desk = Node::bootstrap("desk").await;
+
+    let plain = desk.nexus(&["invite"]).await.success();
+    let mine = desk.nexus(&["invite", "--mine"]).await.success();
+
+    for rule in [
+        "You act only from your own machines.",
+        "can be read only on the machines of the people concerned",
+        "needs your yes before it spends your tokens",
+        "A grant reaches only what it names.",
+    ] {
+        assert!(plain.stderr.contains(rule), "{rule}: {plain}");
+        assert!(!mine.stderr.contains(rule), "{rule}: {mine}");
+    }
+    assert!(mine.stderr.contains("acts as you, and can read your direct messages"), "{mine}");
+}
