@@ -3,16 +3,18 @@
 use nexus_domain::command::agents::Grantee;
 use nexus_domain::command::board::Move;
 use nexus_domain::command::consent::{Answer, Subject};
-use nexus_domain::command::repos::{AddRepo, Approver, RepoSettings};
-use nexus_domain::command::{AgentCommand, ClusterCommand, Command, ConsentCommand, Role};
+use nexus_domain::command::repos::{AddRepo, Approver, RepoSettings, Stored};
+use nexus_domain::command::{
+    AgentCommand, ClusterCommand, Command, ConsentCommand, RepoCommand, Role,
+};
 use nexus_domain::{NodeId, TaskId, consent};
 
 use crate::colleagues::{answer, deny};
 use crate::logs::owners::{
-    ALPHA, ANNA, BEN, BETA, GUEST, Owners, Sender, TEMPORARY, add, configure, holding, plan, push,
-    step,
+    ALPHA, ANNA, BEN, BETA, GUEST, Owners, Sender, TEMPORARY, add, commit, configure, holding,
+    plan, push, step,
 };
-use crate::logs::ownership::start;
+use crate::logs::ownership::{claim, set_owner, start};
 
 /// Admits another machine of a person, and returns it.
 fn join(owners: &mut Owners, (inviter, _): Sender, name: &str, key: u8) -> Sender {
@@ -47,9 +49,12 @@ fn with_annas_worker() -> Owners {
 }
 
 #[test]
-fn own_machines_and_runners_never_ask_unless_denied() {
+fn own_machines_never_ask_unless_denied() {
     let mut owners = with_annas_worker();
     let laptop = join(&mut owners, ANNA, "laptop", 20);
+    owners.run(TEMPORARY, set_owner(TEMPORARY, ANNA.1));
+    assert!(!trusts(&owners, ALPHA, TEMPORARY));
+    owners.run(ALPHA, set_owner(TEMPORARY, ANNA.1));
     for (one, other) in [(ALPHA, laptop), (ALPHA, TEMPORARY), (laptop, TEMPORARY)] {
         assert!(trusts(&owners, one, other) && trusts(&owners, other, one));
         assert!(!trusts(&owners, other, BETA) && !trusts(&owners, BETA, other));
@@ -147,4 +152,67 @@ fn approver_without_a_machine_acts_from_all_of_theirs() {
     let ben = (join(&mut owners, BEN, "server", 21).0, BEN.1);
     owners.register(ben);
     owners.run(ben, step(task, Move::Accept));
+}
+
+/// Returns a cluster with Anna's worker, and her runner, which has an owner of its own.
+fn with_runner() -> Owners {
+    let mut owners = with_annas_worker();
+    owners.run(TEMPORARY, claim("person:ci"));
+    owners.run(GUEST, add(holding()));
+    owners
+}
+
+/// Has an agent on the runner push a result for task 1.
+fn work_on_runner(owners: &mut Owners) {
+    let agent = (TEMPORARY.0, "claude:job");
+    let task = TaskId(1);
+    owners.register(agent);
+    owners.run(agent, step(task, Move::Claim));
+    let result = Stored { commit: commit("2"), copies: vec![ALPHA.0, TEMPORARY.0] };
+    let push = RepoCommand::PushResult { task, from: None, base: commit("1"), result, token: None };
+    owners.run(TEMPORARY, Command::Repo(push));
+}
+
+fn missing(owners: &Owners, (machine, _): Sender) -> Vec<NodeId> {
+    consent::missing(&owners.store, machine, &Subject::Task(TaskId(1))).unwrap()
+}
+
+#[test]
+fn runners_result_counts_as_its_inviters_until_it_is_denied() {
+    let mut owners = with_runner();
+    owners.run(ANNA, plan(None));
+    assert!(missing(&owners, TEMPORARY).is_empty());
+    work_on_runner(&mut owners);
+    assert!(missing(&owners, ALPHA).is_empty());
+    assert_eq!(missing(&owners, BETA), [ALPHA.0, TEMPORARY.0]);
+
+    owners.run(ANNA, deny(TEMPORARY));
+    assert_eq!(missing(&owners, ALPHA), [TEMPORARY.0]);
+}
+
+#[test]
+fn runners_task_needs_consent_which_its_later_result_does_not_end() {
+    let mut owners = with_runner();
+    owners.run(GUEST, plan(None));
+    assert_eq!(requests(&owners, ALPHA).remove(0).people, ["anna/temporary"]);
+    answer(&mut owners, Answer::Once);
+    work_on_runner(&mut owners);
+    assert!(missing(&owners, ALPHA).is_empty() && !trusts(&owners, ALPHA, TEMPORARY));
+}
+
+#[test]
+fn always_for_runners_is_separate_from_always_for_their_inviter() {
+    let mut owners = with_runner();
+    let person = ConsentCommand::TrustPerson { person: ANNA.1.into(), by: BEN.1.into() };
+    owners.run(BETA, Command::Consent(person));
+    assert!(trusts(&owners, BETA, ALPHA) && !trusts(&owners, BETA, TEMPORARY));
+
+    owners.run(GUEST, plan(None));
+    answer(&mut owners, Answer::Always);
+    let later = (NodeId(owners.entries.last().unwrap().index + 1), "");
+    owners.admit(later, "ghijkl", "later", 30);
+    assert!(trusts(&owners, ALPHA, TEMPORARY) && trusts(&owners, ALPHA, later));
+
+    owners.run(ANNA, Command::Agents(AgentCommand::Deny { who: Grantee::Person(ANNA.1.into()) }));
+    assert!(!trusts(&owners, ALPHA, later));
 }

@@ -122,9 +122,12 @@ fn untrusted(
     for mover in movers {
         match *mover {
             // A merger chooses the commit, so a temporary one needs the consent of permanent
-            // holders.
+            // holders, unless they accept its results.
             Mover::Merger(node) if trust.is_permanent(node) || !trust.is_permanent(holder) => {}
-            Mover::Machine(node) | Mover::Merger(node) => {
+            Mover::Merger(node) => {
+                found.extend((!trust.accepts_results(holder, node)).then_some(node));
+            }
+            Mover::Machine(node) => {
                 found.extend((!trust.trusts(holder, node)).then_some(node));
             }
             Mover::Task(id) => {

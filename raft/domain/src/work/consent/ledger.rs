@@ -32,6 +32,16 @@ struct Source {
     /// True if it gave instructions, and did not only work on the task.
     #[n(1)]
     has_instructed: bool,
+    /// The log index of its last instructions, if it has worked on the task since.
+    #[n(2)]
+    earlier_instructions: Option<u64>,
+}
+
+impl Source {
+    /// Returns the log index of its last instructions.
+    fn last_instructions(&self) -> Option<u64> {
+        self.has_instructed.then(|| self.earlier_instructions.unwrap_or(self.index))
+    }
 }
 
 /// A machine's consent to all earlier changes.
@@ -135,6 +145,7 @@ impl Ledger {
     fn add(&mut self, context: &Context<'_>, node: NodeId, has_instructed: bool) {
         let has_room = self.sources.len() < SOURCES_MAX || self.sources.contains_key(&node);
         let source = self.sources.entry(if has_room { node } else { UNKNOWN }).or_default();
+        source.earlier_instructions = source.last_instructions().filter(|_| !has_instructed);
         source.index = context.index;
         source.has_instructed |= has_instructed;
         self.revision = (context.index, context.now.at);
@@ -225,7 +236,13 @@ impl TaskSources {
     ) -> Vec<NodeId> {
         let mut found = BTreeSet::new();
         for ledger in self.ledgers() {
-            for (&node, &Source { index, .. }) in &ledger.sources {
+            for (&node, source) in &ledger.sources {
+                let change = if trust.accepts_results(machine, node) {
+                    source.last_instructions()
+                } else {
+                    Some(source.index)
+                };
+                let Some(index) = change else { continue };
                 let claim = self.own.claim.as_ref();
                 let is_covered = claim
                     .is_some_and(|(by, at)| Some(by.as_str()) == agent && *at >= index)

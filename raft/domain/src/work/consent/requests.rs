@@ -69,7 +69,7 @@ impl Request {
             if !self.from.contains(source) {
                 self.from.push(*source);
                 let name = cluster::display_name(asked.state, *source)?;
-                let person = String::from(asked.trust.person_name(*source).unwrap_or(&name));
+                let person = asked.trust.person_name(*source).unwrap_or_else(|| name.clone());
                 if !self.people.contains(&person) {
                     self.people.push(person);
                 }

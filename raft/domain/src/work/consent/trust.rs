@@ -1,9 +1,12 @@
 //! Trust: a lasting consent to everything that another person, or one machine, chooses.
 //!
-//! A machine belongs to its owner, and a temporary one to its inviter's. The machines of one person
-//! trust each other, and share their choices. A denial names a machine, which may have been stolen.
+//! The machines of one person trust each other, and share their choices. A denial names a machine,
+//! which may have been stolen. A temporary machine follows its inviter's choices, and its results
+//! count as the inviter's. Anybody with the code can start one, so unless it shares the inviter's
+//! owner, it is a *guest*, whose instructions need consent.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -21,6 +24,9 @@ use crate::protocol::limits::consent::DEPARTURES_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::work::consent::tables::{TRUST, TRUSTED_PEOPLE};
 use crate::work::{agents, audit};
+
+/// The suffix of a person's id that names all their guests among the trusted people.
+const GUESTS: &str = "/temporary";
 
 /// The stored choices of one machine's owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -59,6 +65,9 @@ pub(crate) struct Departure {
     /// The machines that had denied it at some time, and did not trust it.
     #[n(3)]
     denied_by: BTreeSet<NodeId>,
+    /// True if it had the owner of its inviter.
+    #[cbor(n(4), with = "crate::protocol::omitted", has_nil)]
+    shares_owner: bool,
 }
 
 /// The trust between all machines, read once for many decisions.
@@ -91,9 +100,16 @@ impl Trust {
             return false;
         }
         self.has_chosen(machine, other)
-            || self
-                .principal(machine)
-                .is_some_and(|own| self.has_chosen(own, other) || self.trusts_owner(own, other))
+            || self.principal(machine).is_some_and(|own| self.has_chosen(own, other))
+            || self.trusts_owner(machine, other)
+    }
+
+    /// Returns whether a machine accepts the checkpoints, results and merges of another one.
+    pub(super) fn accepts_results(&self, machine: NodeId, other: NodeId) -> bool {
+        let is_denied = self.has_denied(machine, other)
+            || self.principal(machine).is_some_and(|own| self.is_denied_by_owner(own, other));
+        self.trusts(machine, other)
+            || (!is_denied && self.principal(other).is_some_and(|it| self.trusts(machine, it)))
     }
 
     /// Returns whether a machine trusts another one by name, by `--all`, or by granting `steer`.
@@ -107,13 +123,15 @@ impl Trust {
         (is_named || has_steer || was_trusted) && !self.has_denied(machine, other)
     }
 
-    /// Returns whether `other` belongs to the owner of the permanent machine `own`, or to a person
-    /// whom that owner trusts.
-    fn trusts_owner(&self, own: NodeId, other: NodeId) -> bool {
-        let Some(theirs) = self.principal(other) else { return false };
+    /// Returns whether `other` belongs to a machine's owner, or to a person whom that owner trusts.
+    fn trusts_owner(&self, machine: NodeId, other: NodeId) -> bool {
+        let Some((own, theirs)) = self.principal(machine).zip(self.principal(other)) else {
+            return false;
+        };
         let trusted = self.person(own).and_then(|person| self.people.get(person));
-        let is_trusted = trusted.zip(self.person(theirs)).is_some_and(|(all, it)| all.contains(it));
-        (is_trusted || self.is_same_person(own, theirs))
+        let is_trusted = trusted.zip(self.party(other)).is_some_and(|(all, it)| all.contains(&it));
+        let is_peer = !self.is_guest(other) || self.is_guest(machine);
+        (is_trusted || (is_peer && self.is_same_person(own, theirs)))
             && !self.is_denied_by_owner(own, other)
             && !self.is_denied_by_owner(own, theirs)
     }
@@ -128,9 +146,23 @@ impl Trust {
         self.members.get(&self.principal(node)?)?.owner.as_deref()
     }
 
-    /// Returns the name of the person to whom a machine belongs.
-    pub(crate) fn person_name(&self, node: NodeId) -> Option<&str> {
-        self.person(node)?.caller_kind().person()
+    fn is_guest(&self, node: NodeId) -> bool {
+        let Some(member) = self.members.get(&node) else {
+            return self.departure(node).is_some_and(|it| !it.shares_owner);
+        };
+        let shares_owner = member.owner.as_deref().is_some_and(|it| self.person(node) == Some(it));
+        member.temporary.is_some() && !shares_owner
+    }
+
+    /// Returns the id that "always" trusts for a machine: its person, or that person's guests.
+    fn party(&self, node: NodeId) -> Option<String> {
+        let suffix = if self.is_guest(node) { GUESTS } else { "" };
+        self.person(node).map(|person| format!("{person}{suffix}"))
+    }
+
+    /// Returns the name of a machine's person, such as `anna`, or `anna/temporary` for a guest.
+    pub(crate) fn person_name(&self, node: NodeId) -> Option<String> {
+        self.party(node)?.caller_kind().person().map(String::from)
     }
 
     pub(crate) fn is_same_person(&self, one: NodeId, other: NodeId) -> bool {
@@ -294,7 +326,7 @@ fn change_people(
     let mut after = before.clone();
     edit(&mut after);
     after.retain(|person, trusted| {
-        trusted.retain(|it| it != person && owners.contains(it));
+        trusted.retain(|it| it != person && owners.contains(it.trim_end_matches(GUESTS)));
         owners.contains(person) && !trusted.is_empty()
     });
     if after == before { Ok(()) } else { TRUSTED_PEOPLE.put(state, (), &after) }
@@ -328,7 +360,7 @@ pub(super) fn always(context: &mut Context<'_>, others: &[NodeId]) -> Result<(),
     let trust = Trust::load(context.state)?;
     let mut named = others.to_vec();
     if let Some(own) = trust.speaks_for(context.node) {
-        let people = others.iter().filter_map(|it| trust.person(*it)).map(String::from);
+        let people = others.iter().filter_map(|it| trust.party(*it));
         change_people(context.state, |all| all.entry(own.into()).or_default().extend(people))?;
         // The denial of an inviter would still exclude its temporary machine.
         let is_excluded = |it: NodeId| !others.contains(&it) && trust.has_denied(context.node, it);
@@ -345,7 +377,9 @@ pub(super) fn add_person(
     person: &str,
     by: &str,
 ) -> Result<(), CommandError> {
-    let machines = Trust::load(context.state)?.machines_of(person);
+    let trust = Trust::load(context.state)?;
+    let mut machines = trust.machines_of(person);
+    machines.retain(|it| !trust.is_guest(*it));
     if machines.is_empty() {
         return Err(Rejection::invalid("person", "must own a permanent machine").into());
     }
@@ -402,16 +436,17 @@ pub(crate) fn on_grant(context: &mut Context<'_>, command: &AgentCommand) -> Res
     reroute(context)
 }
 
-/// Ends the "always" of the proposing machine's owner for a person.
+/// Ends the "always" of the proposing machine's owner for a person, and for their guests.
 fn end_trust_in(context: &mut Context<'_>, person: &str) -> Result<(), Fault> {
     let trust = Trust::load(context.state)?;
     let Some(own) = trust.person(context.node) else { return Ok(()) };
-    let has_trust = trust.people.get(own).is_some_and(|it| it.contains(person));
+    let is_ended = |it: &String| it == person || it.strip_suffix(GUESTS) == Some(person);
+    let has_trust = trust.people.get(own).is_some_and(|all| all.iter().any(is_ended));
     if !has_trust || !trust.is_permanent(context.node) {
         return Ok(());
     }
     change_people(context.state, |all| {
-        all.entry(own.into()).or_default().remove(person);
+        all.entry(own.into()).or_default().retain(|it| !is_ended(it));
     })?;
     reroute(context)
 }
@@ -481,8 +516,8 @@ fn deny(context: &mut Context<'_>, other: NodeId) -> Result<(), Fault> {
             choices.suspended_denials.remove(&other);
         }
     })?;
-    if let Some(person) = trust.person(other) {
-        end_trust_in(context, person)?;
+    if let Some(person) = trust.party(other) {
+        end_trust_in(context, &person)?;
     }
     settings::withdraw(context, other, Some(reached.as_slice()))?;
     let name = cluster::display_name(context.state, other)?;
@@ -502,6 +537,7 @@ pub(crate) fn record_departure(context: &mut Context<'_>, node: NodeId) -> Resul
         invited_by: trust.inviter_of_temporary(node),
         trusted_by: others().filter(|it| trust.has_chosen(*it, node)).collect(),
         denied_by: others().filter(has_denied).collect(),
+        shares_owner: !trust.is_guest(node),
     });
     change_all(context.state, |all| {
         all.insert(node, Choices { departure, ..Choices::default() });

@@ -218,7 +218,7 @@ fn refuse_own_work(
 
 fn owner_name(trust: &Trust, state: &dyn Read, node: NodeId) -> Result<String, Fault> {
     match trust.person_name(node) {
-        Some(name) => Ok(name.into()),
+        Some(name) => Ok(name),
         None => cluster::display_name(state, node),
     }
 }
