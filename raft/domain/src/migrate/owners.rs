@@ -59,7 +59,7 @@ fn set(context: &mut Context<'_>, node: NodeId, person: &str) -> Result<(), Comm
     let member = cluster::existing(context.state, node)?;
     let is_allowed = node == context.node
         || (!senders::is_restricted(context.state, context.node)?
-            && consent::trusts(context.state, node, context.node)?);
+            && consent::may_administer(context.state, node, context.node)?);
     if is_allowed && member.owner.as_deref() != Some(person) {
         membership::change_owner(context, member, person)?;
     }

@@ -45,7 +45,8 @@ pub use crate::work::consent::settings::{Pending, ProposedSettings, pending_sett
 pub(crate) use crate::work::consent::settings::{on_add, schedule_settling, settle_some};
 pub use crate::work::consent::shared_settings::SharedSettings;
 pub(crate) use crate::work::consent::trust::{
-    Choices, Trust, inherit, inherited_by, on_grant, record_departure, restore_denial,
+    Choices, Trust, inherit, inherited_by, may_administer, on_grant, record_departure,
+    restore_denial,
 };
 pub use crate::work::consent::trust::{Standing, answers_for, standing, trusts};
 

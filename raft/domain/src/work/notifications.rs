@@ -240,7 +240,7 @@ pub fn may_send(state: &dyn Read, node: NodeId, target: &Target) -> Result<bool,
     }
     // In an older release, a colleague's machine could add a webhook in this person's name.
     let is_own = owner.is_some() && owner == cluster::owner_of(state, target.node)?;
-    Ok(is_own || consent::trusts(state, node, target.node)?)
+    Ok(is_own || consent::may_administer(state, node, target.node)?)
 }
 
 /// Deletes the webhooks that a removed machine has added.

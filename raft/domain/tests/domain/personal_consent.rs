@@ -9,7 +9,7 @@ use nexus_domain::command::{
 };
 use nexus_domain::{NodeId, TaskId, consent};
 
-use crate::colleagues::{answer, deny};
+use crate::colleagues::{answer, deny, remove};
 use crate::logs::owners::{
     ALPHA, ANNA, BEN, BETA, GUEST, Owners, Sender, TEMPORARY, add, commit, configure, holding,
     plan, push, step,
@@ -215,4 +215,23 @@ fn always_for_runners_is_separate_from_always_for_their_inviter() {
 
     owners.run(ANNA, Command::Agents(AgentCommand::Deny { who: Grantee::Person(ANNA.1.into()) }));
     assert!(!trusts(&owners, ALPHA, later));
+}
+
+#[test]
+fn always_for_a_person_lets_them_neither_purge_nor_remove() {
+    let mut owners = start();
+    owners.run(ANNA, add(holding()));
+    let laptop = join(&mut owners, ANNA, "laptop", 20);
+    let task = owners.submit(ANNA, None);
+    let purge = Command::Repo(RepoCommand::Purge { task });
+    owners.run(ALPHA, trust_person(BEN));
+    assert!(trusts(&owners, laptop, BETA));
+
+    owners.refuse(BEN, purge.clone(), "ask a person on alpha");
+    for machine in [laptop, TEMPORARY] {
+        owners.refuse(BETA, remove(machine), "ask its owner to remove it");
+    }
+    owners.refuse(BETA, set_owner(laptop, BEN.1), "is not yours");
+    owners.run(ANNA, purge);
+    owners.run(ALPHA, remove(laptop));
 }

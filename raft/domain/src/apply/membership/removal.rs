@@ -68,7 +68,7 @@ pub(super) fn remove(
 /// too, because its own may have no other machine on which to read that.
 fn announce(context: &mut Context<'_>, removed: &Member) -> Result<(), Fault> {
     let mut machines = Vec::from([removed.id]);
-    if !consent::trusts(context.state, removed.id, context.node)? {
+    if !consent::may_administer(context.state, removed.id, context.node)? {
         machines.extend(members(context.state)?.iter().map(|member| member.id));
     }
     let remover = display_name(context.state, context.node)?;

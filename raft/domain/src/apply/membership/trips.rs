@@ -43,7 +43,7 @@ pub(super) fn begin(context: &mut Context<'_>, millis: u64) -> Result<Reply, Com
 pub(super) fn untrusting_voter(state: &dyn Read, node: NodeId) -> Result<Option<String>, Fault> {
     for other in members(state)? {
         let may_vote = other.id != node && other.role != Role::Learner;
-        if may_vote && !consent::trusts(state, other.id, node)? {
+        if may_vote && !consent::may_administer(state, other.id, node)? {
             return Ok(Some(other.name));
         }
     }

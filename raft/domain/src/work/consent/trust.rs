@@ -273,6 +273,15 @@ pub fn trusts(state: &dyn Read, machine: NodeId, other: NodeId) -> Result<bool, 
     Ok(machine == other || Trust::load(state)?.trusts(machine, other))
 }
 
+/// Returns whether `other` may administer `machine`. "Always" for a person covers only their work.
+pub(crate) fn may_administer(
+    state: &dyn Read,
+    machine: NodeId,
+    other: NodeId,
+) -> Result<bool, Fault> {
+    Ok(Trust { people: BTreeMap::new(), ..Trust::load(state)? }.trusts(machine, other))
+}
+
 /// Returns whether `other` shows and answers the requests of `machine`.
 ///
 /// # Errors

@@ -150,7 +150,7 @@ pub(super) fn check_trusted(context: &Context<'_>, repo: &Repository) -> Result<
     let mut untrusting = None;
     for holder in permanent_holders(context.state, repo)? {
         if holder.origin.as_ref().is_some_and(|address| recorded.contains(address)) {
-            if consent::trusts(context.state, holder.node, context.node)? {
+            if consent::may_administer(context.state, holder.node, context.node)? {
                 return Ok(());
             }
             untrusting = Some(holder.node);

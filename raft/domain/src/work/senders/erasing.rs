@@ -1,6 +1,6 @@
 //! The machines that may erase a person's work, or remove their machine.
 //!
-//! These rules name machines, and follow their trust.
+//! These rules follow the trust in a machine. "Always" for a person does not count.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -77,7 +77,7 @@ fn untrusting_member(
     sender: NodeId,
 ) -> Result<Option<String>, Fault> {
     let Some(member) = cluster::member(state, node)? else { return Ok(None) };
-    Ok((!consent::trusts(state, node, sender)?).then_some(member.name))
+    Ok((!consent::may_administer(state, node, sender)?).then_some(member.name))
 }
 
 /// Returns whether a machine may remove a member that is not lost, at this time.
@@ -88,7 +88,7 @@ pub fn may_remove(state: &dyn Read, node: NodeId, sender: NodeId, at: u64) -> Re
     let trust = Trust::load(state)?;
     // A temporary machine whose inviter has left belongs to nobody.
     let is_abandoned = trust.principal(node).is_none() && trust.is_permanent(sender);
-    if is_abandoned || trust.trusts(node, sender) {
+    if is_abandoned || consent::may_administer(state, node, sender)? {
         return Ok(true);
     }
     Ok(agents::grants(state, node, at)?.iter().any(|(who, grant)| {
