@@ -19,14 +19,18 @@ impl Registry {
         found.map(drop).map_err(|why| errors::write_failed(COMMAND, ProposeError::Rejected(why)))
     }
 
-    /// Sets or clears the first reviewer, if the request changes it.
+    /// Sets or clears the first reviewer, if the request changes it or agrees to it.
     pub(super) async fn set_reviewer(
         &self,
         request: &AddRequest,
         repo: &RepoId,
     ) -> Result<(), ApiError> {
-        let current = target(&self.context.cluster, repo).ok().and_then(|target| target.reviewer);
-        if request.reviewer.is_none() || current.as_deref() == chosen(request) {
+        let cluster = &self.context.cluster;
+        let current = target(cluster, repo).unwrap_or_default();
+        let choosers = &current.reviewer_chosen_on;
+        let has_agreed = choosers.is_empty() || choosers.contains(&cluster.node());
+        let is_same = current.reviewer.as_deref() == chosen(request);
+        if request.reviewer.is_none() || (is_same && has_agreed) {
             return Ok(());
         }
         let repo = repo.to_owned();

@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use nexus_ids::RepoId;
+use nexus_ids::{NodeId, RepoId};
 
 use crate::cluster::tables::MEMBERS;
 use crate::cluster::{self, events};
@@ -180,10 +180,18 @@ fn set_reviewer(
         let what = "repo: has no target branch; add it with `nexus repo add` first";
         return Err(Rejection::conflict(what).into());
     };
-    target.reviewer = match name {
+    let chosen = match name {
         Some(name) => Some(reviewer(context.state, name)??.name),
         None => None,
     };
+
+    // Repeating another person's choice agrees to it.
+    let members = cluster::members(context.state)?;
+    let is_same = chosen == target.reviewer;
+    let is_other = |node: NodeId| node != context.node && members.iter().any(|it| it.id == node);
+    target.reviewer_chosen_on.retain(|node| is_same && is_other(*node));
+    target.reviewer_chosen_on.extend(chosen.is_some().then_some(context.node));
+    target.reviewer = chosen;
     context.events.push(Event::Team);
     Ok(repos::save(context, &repo)?)
 }

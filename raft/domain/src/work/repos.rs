@@ -155,6 +155,9 @@ pub struct Target {
     /// The time at which the branch last dropped a landed task.
     #[n(10)]
     pub dropped_at: Option<u64>,
+    /// The machines that have chosen `reviewer`; empty if an older release recorded it.
+    #[cbor(n(11), with = "crate::protocol::omitted", has_nil)]
+    pub reviewer_chosen_on: Vec<NodeId>,
 }
 
 /// An earlier head, which is kept until a person deletes its branch.

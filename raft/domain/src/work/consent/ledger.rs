@@ -192,6 +192,8 @@ pub(crate) struct TaskSources {
     profile: Profile,
     /// The profile of the pending first review.
     reviewer: Profile,
+    /// The machines that have chosen that profile. Trust in one of them is enough.
+    reviewer_chosen_on: Vec<NodeId>,
 }
 
 impl TaskSources {
@@ -208,11 +210,13 @@ impl TaskSources {
         };
         // The approval of an exempt task stays in force.
         let has_old_approval = work.ledger().is_none() && work.stage == Stage::Merging;
+        let chosen_on = work.first_reviewer.as_ref().map(|_| work.reviewer_chosen_on.clone());
         Ok(Self {
             own: work.ledger().cloned().unwrap_or_default(),
             below,
             profile: load(if has_old_approval { None } else { work.profile() })?,
             reviewer: load(work.first_reviewer.as_deref())?,
+            reviewer_chosen_on: chosen_on.unwrap_or_default(),
         })
     }
 
@@ -263,6 +267,9 @@ impl TaskSources {
         // Only workers apply profiles.
         if agent.is_none() {
             found.extend(editors.into_iter().map(|(node, _)| node));
+            if !self.reviewer_chosen_on.iter().any(|node| trust.trusts(machine, *node)) {
+                found.extend(self.reviewer_chosen_on.iter().copied());
+            }
         }
         found.into_iter().collect()
     }

@@ -28,7 +28,8 @@ impl Repository {
         let found = self.stored_targets().find(|it| branch.is_none_or(|name| name == it.branch))?;
         let settings = own.settings.clone();
         let reviewer = own.reviewer.clone();
-        Some(Target { settings, reviewer, ..found.clone() })
+        let reviewer_chosen_on = own.reviewer_chosen_on.clone();
+        Some(Target { settings, reviewer, reviewer_chosen_on, ..found.clone() })
     }
 
     /// Returns all targets with the repository's settings and reviewer, its own branch first.

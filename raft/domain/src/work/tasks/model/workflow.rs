@@ -114,6 +114,9 @@ pub struct Workflow {
     /// In review: the profile whose first review is pending.
     #[n(32)]
     pub first_reviewer: Option<String>,
+    /// The machines that had chosen that profile when the review was requested.
+    #[cbor(n(48), with = "crate::protocol::omitted", has_nil)]
+    pub reviewer_chosen_on: Vec<NodeId>,
     /// The number of change requests by first reviewers.
     #[cbor(n(33), with = "crate::protocol::omitted", has_nil)]
     pub first_review_returns: u32,

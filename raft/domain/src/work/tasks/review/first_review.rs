@@ -36,16 +36,23 @@ pub(super) fn request(context: &mut Context<'_>, update: &mut TaskUpdate) -> Res
     }
     let Some(repo) = update.workflow.repo() else { return Ok(false) };
     let target = repos::repository(context.state, repo)?.and_then(|repo| repo.target);
-    let Some(name) = target.and_then(|target| target.reviewer) else { return Ok(false) };
+    let target = target.unwrap_or_default();
+    let Some(name) = target.reviewer else { return Ok(false) };
+    update.workflow.reviewer_chosen_on = target.reviewer_chosen_on;
     update.workflow.first_reviewer = Some(name.clone());
     let why = if !update.workflow.is_confirmed {
         "workers start agents only for tasks that a person has added or confirmed"
     } else if tokens::token_of(&update.by).is_some() {
         "it was submitted with an agent token, which cannot start agents"
     } else if reviewers::first_review_machine(context.state, &update.workflow)?.is_none() {
-        let without_reviewer = Workflow { first_reviewer: None, ..update.workflow.clone() };
-        if reviewers::choose_machine(context.state, &update.workflow, &without_reviewer)?.is_some()
-        {
+        let work = &update.workflow;
+        let mut without_choice = work.clone();
+        without_choice.reviewer_chosen_on.clear();
+        let without_reviewer = Workflow { first_reviewer: None, ..work.clone() };
+        if reviewers::choose_machine(context.state, work, &without_choice)?.is_some() {
+            "an untrusted machine chose the reviewer; accept it with `nexus repo add --reviewer` \
+             on a worker"
+        } else if reviewers::choose_machine(context.state, work, &without_reviewer)?.is_some() {
             "an untrusted machine changed the profile; accept it with `nexus access \
              trust-profile` on a worker"
         } else {
