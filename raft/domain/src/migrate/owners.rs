@@ -1,6 +1,11 @@
 //! The owners of machines, whom any machine could name up to version 28.
 //!
 //! Only their names need a record. Every other caller gets its owner from its machine.
+//!
+//! Permanent machines that show one owner keep that owner. The state cannot tell a false claim from
+//! a true one: an invite is deleted a day after its expiry, `--invite-file` leaves no grant, and a
+//! claim was also the documented way to join one's own machines. A temporary machine never joined
+//! with a shared owner, so it has to claim a name of its own, or ask for the other.
 
 use nexus_ids::NodeId;
 
@@ -11,7 +16,7 @@ use crate::cluster::{self, Member, owners};
 use crate::conversation::people;
 use crate::kernel::codec::decode_value;
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::store::{Fault, Store};
+use crate::kernel::store::{Fault, Read, Store};
 use crate::protocol::command::ClusterCommand;
 use crate::work::{consent, senders};
 
@@ -21,7 +26,20 @@ pub(super) fn pass() -> Pass {
 
 fn reserve_name(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
     let member: Member = decode_value(key, value)?;
-    member.owner.map_or(Ok(()), |owner| owners::reserve(store, &owner))
+    let Some(owner) = &member.owner else { return Ok(()) };
+    if is_borrowed(store, &member, owner)? {
+        let member = Member { owner: None, needs_new_owner: true, ..member };
+        return MEMBERS.put(store, member.id, &member);
+    }
+    owners::reserve(store, owner)
+}
+
+/// Returns whether a machine is temporary, and a permanent or earlier one has this owner.
+fn is_borrowed(state: &dyn Read, member: &Member, owner: &str) -> Result<bool, Fault> {
+    let has_priority = |other: &Member| other.temporary.is_none() || other.id < member.id;
+    let mut holders = cluster::members(state)?;
+    holders.retain(|other| other.owner.as_deref() == Some(owner));
+    Ok(member.temporary.is_some() && holders.iter().any(has_priority))
 }
 
 /// Makes an old entry's change of an owner, where today's rules would decide otherwise. The entry
@@ -60,7 +78,10 @@ fn set(context: &mut Context<'_>, node: NodeId, person: &str) -> Result<(), Comm
     let is_allowed = node == context.node
         || (!senders::is_restricted(context.state, context.node)?
             && consent::may_administer(context.state, node, context.node)?);
-    if is_allowed && member.owner.as_deref() != Some(person) {
+    if is_allowed
+        && member.owner.as_deref() != Some(person)
+        && !is_borrowed(context.state, &member, person)?
+    {
         membership::change_owner(context, member, person)?;
     }
     Ok(())

@@ -13,7 +13,9 @@ use nexus_domain::{
 };
 
 use crate::colleagues::{deny, was_told};
-use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners, Sender, TOKEN, WORKER, token};
+use crate::logs::owners::{
+    ALPHA, ANNA, BEN, BETA, Owners, Sender, TEMPORARY, TOKEN, WORKER, token,
+};
 use crate::logs::ownership::{claim, join, set_owner, start};
 use crate::logs::peers::{appear, register_instance, send};
 use crate::logs::votes::join_as_own;
@@ -290,4 +292,23 @@ fn old_entries_act_as_anyone_but_the_converted_state_does_not() {
     assert_eq!(owner(&owners, (delta, "")), BEN.1);
     owners.refuse((BETA.0, ANNA.1), rename("bens"), "anna does not own this machine");
     owners.register(ANNA);
+}
+
+#[test]
+fn upgrade_takes_a_shared_owner_only_from_a_temporary_machine() {
+    let mut owners = start();
+    for machine in [TEMPORARY, BETA] {
+        owners.run(machine, set_owner(machine, ANNA.1));
+        owners.run(ALPHA, set_owner(machine, ANNA.1));
+    }
+    let mut state = owners.store.clone();
+    sealed(&mut state, |store| store.put(&[0x02], codec::encode_value(&28_u32)).unwrap());
+    let migration = Migration::new(&state).unwrap();
+    migrate_rows(&mut state, migration);
+    let index = owners.entries.last().unwrap().index;
+    sealed(&mut state, |store| migrate::finish(store, index).unwrap());
+    owners.store = state;
+
+    owners.run(TEMPORARY, claim(ANNA.1));
+    assert_eq!([BETA, TEMPORARY].map(|it| owner(&owners, it)), [ANNA.1, "person:anna-runner"]);
 }
