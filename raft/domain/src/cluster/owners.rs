@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
-use crate::cluster::tables::{FORMER_OWNERS, MEMBERS, OWNER_NAMES, OWNER_REQUESTS};
+use crate::cluster::tables::{FORMER_OWNERS, MEMBERS, OWNER_NAMES, OWNER_REQUESTS, TAKEOVERS};
 use crate::cluster::{Member, keys, member, members};
 use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, Read, Store};
@@ -91,6 +91,11 @@ pub(crate) fn reserve(state: &mut dyn Store, person: &str) -> Result<(), Fault> 
 
 /// Passes a person's names and removed machines on to another person.
 fn pass_on(state: &mut dyn Store, from: &str, to: &str) -> Result<(), Fault> {
+    // Otherwise, a rename would undo the limit of a takeover.
+    if let Some(last) = TAKEOVERS.get(state, from)? {
+        let last = last.max(TAKEOVERS.get(state, to)?.unwrap_or_default());
+        TAKEOVERS.put(state, to, &last)?;
+    }
     for name in names_of(state, from)? {
         OWNER_NAMES.put(state, &name, &String::from(to))?;
     }

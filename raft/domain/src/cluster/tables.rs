@@ -30,3 +30,5 @@ pub(crate) const OWNER_NAMES: Table<String, String> = Table::new(TableId::OwnerN
 pub(crate) const FORMER_OWNERS: Table<NodeId, FormerOwner> = Table::new(TableId::FormerOwners);
 /// The open requests of members for another owner.
 pub(crate) const OWNER_REQUESTS: Table<NodeId, OwnerRequest> = Table::new(TableId::OwnerRequests);
+/// For each person who took a name that had no machine: the id of the last message before that.
+pub(crate) const TAKEOVERS: Table<String, u64> = Table::new(TableId::Takeovers);

@@ -100,6 +100,7 @@ pub(crate) enum TableId {
     OwnerNames = 0xc4,
     FormerOwners = 0xc5,
     OwnerRequests = 0xc6,
+    Takeovers = 0xc7,
 
     // cluster/events
     Events = 0x28,

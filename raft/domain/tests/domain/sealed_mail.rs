@@ -7,6 +7,7 @@ use nexus_domain::mail::resealing;
 use nexus_domain::sealed::{OVERHEAD_BYTES, PublicKey, Sealed};
 use nexus_domain::{Direction, Fault, KeyRange, Read, Reply, Rows, invariants, mail};
 
+use crate::colleagues::was_told;
 use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners, Sender, WORKER};
 use crate::logs::ownership;
 use crate::logs::peers::{PEER, reseal, sealed, sealed_message, send, start};
@@ -110,5 +111,29 @@ fn plain_message_is_sealed_by_one_of_its_sides_once_both_have_a_key() {
     let text = |key| mail::message(&WithKey(&owners, key), PEER.1, id).unwrap().unwrap().text;
     assert_eq!([ANNAS_KEY, BENS_KEY].map(text), ["The fee is 2%."; 2]);
     assert_eq!(text(CARLS_KEY), mail::LOCKED);
+    assert_all_sealed(&owners);
+}
+
+#[test]
+fn taken_over_name_gets_no_earlier_message_and_is_announced() {
+    let mut owners = start();
+    publish(&mut owners, ALPHA, ANNAS_KEY);
+    owners.run(WORKER, sealed_message(PEER, sealed("Which fee?", [ANNAS_KEY; 2])));
+    let id = mail::last_id(&owners.store).unwrap();
+
+    owners.run(ALPHA, Command::Cluster(ClusterCommand::RemoveLost { node: BETA.0 }));
+    let gamma = ownership::join(&mut owners, "gamma");
+    owners.run(gamma, ownership::claim("person:carl"));
+    owners.run(gamma, ownership::set_owner(gamma, BEN.1));
+    owners.run(ALPHA, ownership::set_owner(gamma, BEN.1));
+    assert!(was_told(&owners, BEN, "now belongs to the owner of gamma"));
+    publish(&mut owners, gamma, CARLS_KEY);
+
+    assert_eq!(work(&owners, ANNA.1, ANNAS_KEY), [("Which fee?".into(), ANNAS_KEY)]);
+    owners.run(ALPHA, reseal(id, sealed("Which fee?", [ANNAS_KEY, CARLS_KEY])));
+    owners.run(ALPHA, reseal(id, sealed("Which fee?", [ANNAS_KEY; 2])));
+    let text = |key| mail::message(&WithKey(&owners, key), PEER.1, id).unwrap().unwrap().text;
+    assert_eq!(text(ANNAS_KEY), "Which fee?");
+    assert_ne!(text(CARLS_KEY), "Which fee?");
     assert_all_sealed(&owners);
 }

@@ -12,10 +12,10 @@ use alloc::vec::Vec;
 use nexus_ids::{CallerId as _, NodeId};
 
 use crate::cluster::owners::{self, OwnerRequest};
-use crate::cluster::tables::{OWNER_NAMES, OWNER_REQUESTS};
+use crate::cluster::tables::{OWNER_NAMES, OWNER_REQUESTS, TAKEOVERS};
 use crate::cluster::{self, Member, existing, members};
 use crate::conversation::conversations::{self, CallerRow};
-use crate::conversation::mail::tell_owners;
+use crate::conversation::mail::{self, tell_owners};
 use crate::conversation::ownership::{owner_of_name, person_id, short_name};
 use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
@@ -112,7 +112,7 @@ fn ask(context: &mut Context<'_>, member: Member, person: &str) -> Result<(), Co
 
     let missing = missing_confirmations(context.state, member.id)?;
     if missing.is_empty() {
-        return change(context, member, person);
+        return grant(context, member, person);
     }
     if is_new {
         let mut asked = members(context.state)?;
@@ -155,9 +155,35 @@ fn confirm(
     request.confirmed_by.retain(|other| *other != sender && confirmers.contains(other));
     request.confirmed_by.push(sender);
     if request.confirmed_by.len() == confirmers.len() {
-        return change(context, member, person);
+        return grant(context, member, person);
     }
     Ok(OWNER_REQUESTS.put(context.state, member.id, &request)?)
+}
+
+/// Grants a request. If the name's owner has no machine, they could not agree. So everybody is
+/// told, and no earlier message is sealed for the new owner.
+fn grant(context: &mut Context<'_>, member: Member, person: &str) -> Result<(), CommandError> {
+    let name = short_name(person);
+    let is_takeover = match owner_of_name(context.state, name)? {
+        Some(holder) => !owners::has_machine(context.state, &holder)?,
+        None => false,
+    };
+    if !is_takeover {
+        return change(context, member, person);
+    }
+
+    let last = mail::last_id(context.state)?;
+    TAKEOVERS.put(context.state, person, &last)?;
+    let machine = member.name.clone();
+    change(context, member, person)?;
+
+    audit::record(context, "owner", &machine, &format!("took over the name {name}"))?;
+    let all: Vec<NodeId> = members(context.state)?.iter().map(|other| other.id).collect();
+    let text = format!(
+        "The name {name} had no machine, and now belongs to the owner of {machine}. They get new \
+         messages to {name}, but no earlier ones."
+    );
+    Ok(tell_owners(context, &all, &text)?)
 }
 
 /// Changes a machine's owner without any check.

@@ -15,6 +15,7 @@ use nexus_ids::NodeId;
 
 use super::bodies::{self, Text, holders, sender_owner};
 use super::{Location, MailTotals, numbers};
+use crate::cluster::tables::TAKEOVERS;
 use crate::cluster::{self, keys};
 use crate::conversation::mail::tables::{self, MAIL_TOTALS, UNSEALED};
 use crate::conversation::ownership::owner_of_caller;
@@ -55,6 +56,8 @@ struct Case {
     sender: Option<String>,
     /// The people who can open it; empty if it is plain.
     holders: Vec<String>,
+    /// True if the reader has taken over their name since, and so must not get it.
+    is_forfeited: bool,
 }
 
 impl Case {
@@ -68,9 +71,14 @@ impl Case {
             Some(person) => Some(person.clone()),
             None => owner_of_caller(state, &location.owner)?,
         };
-        let sender = sender_owner(state, &envelope)?;
+        let is_forfeited = predates_takeover(state, id, reader.as_deref())?;
+        let mut sender = sender_owner(state, &envelope)?;
+        if predates_takeover(state, id, sender.as_deref())? {
+            sender = None;
+        }
         let holders = text.sealed.as_ref().map(|sealed| holders(state, sealed)).transpose()?;
-        Ok(Self { location, entry, text, reader, sender, holders: holders.unwrap_or_default() })
+        let holders = holders.unwrap_or_default();
+        Ok(Self { location, entry, text, reader, sender, holders, is_forfeited })
     }
 
     fn can_open(&self, person: &str) -> bool {
@@ -85,6 +93,12 @@ impl Case {
 
     /// Returns the person for whom `sealer` has to seal it; `None` if `sealer` can do nothing now.
     fn partner(&self, state: &dyn Read, sealer: &str) -> Result<Option<String>, Fault> {
+        if self.is_forfeited {
+            let is_plain_sender =
+                self.text.sealed.is_none() && self.sender.as_deref() == Some(sealer);
+            return Ok((is_plain_sender || self.can_open(sealer)).then(|| sealer.into()));
+        }
+
         let is_reader = self.reader.as_deref() == Some(sealer);
         let is_side = is_reader || self.sender.as_deref() == Some(sealer);
         let other = if is_reader { self.sender.as_deref() } else { self.reader.as_deref() };
@@ -110,6 +124,12 @@ impl Case {
     }
 }
 
+/// Returns whether a message was sent before a person took over a name that had no machine.
+fn predates_takeover(state: &dyn Read, id: u64, person: Option<&str>) -> Result<bool, Fault> {
+    let Some(person) = person else { return Ok(false) };
+    Ok(TAKEOVERS.get(state, person)?.is_some_and(|last| id <= last))
+}
+
 /// Returns whether the owner of a reader can open a box.
 pub(super) fn is_for(state: &dyn Read, sealed: &Sealed, reader: &str) -> Result<bool, Fault> {
     let Some(owner) = owner_of_caller(state, reader)? else { return Ok(false) };
@@ -133,6 +153,9 @@ pub(super) fn is_withheld(state: &dyn Read, reader: &str, id: u64) -> Result<boo
     let Some(sealed) = bodies::by_id(state, id)?.and_then(|text| text.sealed) else {
         return Ok(false);
     };
+    if predates_takeover(state, id, owner_of_caller(state, reader)?.as_deref())? {
+        return Ok(false);
+    }
     Ok(!is_for(state, &sealed, reader)? && !bodies::is_lost(state, &sealed)?)
 }
 
@@ -245,7 +268,7 @@ pub(super) fn reseal(
             totals.plain_until = context.index;
         }
         case.holders = holders;
-        let is_done = case.is_done();
+        let is_done = case.is_forfeited || case.is_done();
         if is_done {
             remove(context.state, *id, &mut totals)?;
         }
@@ -258,7 +281,9 @@ pub(super) fn reseal(
         MAIL_TOTALS.put(context.state, (), &totals)?;
 
         let Location { owner, number } = case.location;
-        let text = Text { text: String::new(), sealed: Some(sealed.clone()) };
+        // A forfeited message only leaves the index, so that its two holders keep it.
+        let kept = case.text.sealed.filter(|_| case.is_forfeited);
+        let text = Text { text: String::new(), sealed: kept.or_else(|| Some(sealed.clone())) };
         tables::TEXTS.put(context.state, (&owner, number), &text)?;
         let event = Event::Inbox { conversation: owner.clone() };
         if !context.events.contains(&event) {
