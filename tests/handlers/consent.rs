@@ -157,3 +157,13 @@ async fn request_is_notified_without_its_command() {
     assert_eq!([&sent["kind"], &sent["from"], &sent["text"]], ["consent", owner.as_str(), "shop"]);
     assert!(!sent.to_string().contains("private"), "{sent}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn receipts_are_shown_only_on_the_senders_own_machines() {
+    let team = Box::pin(Colleagues::new()).await;
+    // The lap added the repository last, so it knows the desk's callers.
+    let path = "/api/receipts?of=person:pat";
+    assert_eq!(team.desk.http().get(path).await.unwrap()["receipts"], json!([]));
+    let error = team.lap.http().get(path).await.unwrap_err();
+    assert!(error.to_string().contains("--as"), "{error}");
+}

@@ -91,7 +91,7 @@ impl Router {
         let machine_of = request.run_id().and_then(|run| self.remote_runs.machine_of(run));
         let machine = machine.filter(|name| !name.is_empty()).or(machine_of.as_deref());
         let member = self.peers.find_remote(machine)?;
-        // A run is recorded under `by`, and another machine believes it. A token may call anywhere.
+        // A run is recorded under `by`. A token may call anywhere.
         if (member.is_some() || request.starts_run()) && tokens::token_of(by).is_none() {
             owner::check_caller(&self.cluster, by)?;
         }
@@ -151,9 +151,22 @@ impl Router {
         // Limit the caller id, because it is stored and displayed.
         let by: String = by.chars().take(CALLER_CHARS_MAX).collect();
         let requester = Requester { requests_access, ..Requester::new(from, &by) };
-        let answer = self.dispatcher.answer(requester, request, Audited::All).await;
+        let answer = match self.check_sender(from, &by).await {
+            Ok(()) => self.dispatcher.answer(requester, request, Audited::All).await,
+            Err(refusal) => Err(refusal),
+        };
         serde_json::to_vec(&answer.map_err(PeerError::from))
             .map(Bytes::from)
             .map_err(|error| error.to_string())
+    }
+
+    /// Checks that a caller belongs to the owner of the machine that names it.
+    async fn check_sender(&self, from: NodeId, by: &str) -> Result<(), ApiError> {
+        if owner::check_caller_on(&self.cluster, from, by).is_ok() {
+            return Ok(());
+        }
+        // The sender may have got its owner, or the session, a moment ago.
+        self.peers.catch_up().await?;
+        owner::check_caller_on(&self.cluster, from, by)
     }
 }

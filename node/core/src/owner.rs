@@ -33,7 +33,15 @@ pub fn recorded(context: &Context, node: NodeId) -> Option<String> {
 /// # Errors
 /// If the caller belongs to another owner, or the local state cannot be read.
 pub fn check_caller(cluster: &Cluster, id: &str) -> Result<(), ApiError> {
-    let refusal = cluster.read_local(|view| senders::refuse_caller(view, cluster.node(), id));
+    check_caller_on(cluster, cluster.node(), id)
+}
+
+/// Checks that a machine may act and read as a caller.
+///
+/// # Errors
+/// If the caller belongs to another owner, or the local state cannot be read.
+pub fn check_caller_on(cluster: &Cluster, node: NodeId, id: &str) -> Result<(), ApiError> {
+    let refusal = cluster.read_local(|view| senders::refuse_caller(view, node, id));
     match refusal.map_err(errors::read_failed)? {
         Some(refusal) => Err(errors::write_failed("nexus", ProposeError::Rejected(refusal))),
         None => Ok(()),

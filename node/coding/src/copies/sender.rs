@@ -300,7 +300,9 @@ impl CopySender {
         requests_access: bool,
     ) -> Result<Value, ApiError> {
         let member = self.peers.find_remote(Some(keeper))?.ok_or_else(same_machine_error)?;
-        let envelope = RequestEnvelope::new(by, AgentRequest::Transfer(step), requests_access);
+        // A colleague may have asked for the copy, and this machine cannot speak for them.
+        let by = nexus_node_core::owner::own_or_owner(&self.context, by.to_owned());
+        let envelope = RequestEnvelope::new(&by, AgentRequest::Transfer(step), requests_access);
         self.remote.send(&member, envelope).await
     }
 }

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use nexus_agents::runs::Runs;
 use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Session};
-use nexus_node_core::Context;
+use nexus_node_core::{Context, owner};
 use serde_json::Value;
 
 use crate::peers::Peers;
@@ -81,9 +81,11 @@ impl Claims {
         }
         let mut others = self.context.cluster.local_status().members;
         others.retain(|member| member.id != self.context.cluster.node());
+        // The requester may be a colleague, for whom this machine cannot speak.
+        let by = owner::own_or_owner(&self.context, requester.by.to_owned());
         let ask = async |member| {
             let envelope = RequestEnvelope::new(
-                requester.by,
+                &by,
                 AgentRequest::HasActiveRun { agent, id: id.to_owned() },
                 false,
             );

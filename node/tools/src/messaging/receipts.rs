@@ -13,7 +13,7 @@ use nexus_domain::{Fault, conversations, limits};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::outbox::{Address, End, QueuedMessage};
 use nexus_node_core::posting::when_sent;
-use nexus_node_core::{Call, Context, ToolResult, errors, machines};
+use nexus_node_core::{Call, Context, ToolResult, errors, machines, owner};
 use nexus_node_format::time;
 use nexus_raft::View;
 use nexus_rt::boxed;
@@ -58,12 +58,13 @@ pub(crate) async fn receipts(
     find(context, call, &query).await
 }
 
-/// `GET /api/receipts`: the receipts of any conversation, for people.
+/// `GET /api/receipts`: the receipts of any conversation of this machine's owner.
 ///
 /// # Errors
-/// If the query is invalid, or names an unknown agent.
+/// If the query is invalid, or names another owner's agent.
 #[boxed]
 pub async fn list(context: &Context, query: &ReceiptQuery) -> ToolResult {
+    owner::check_caller(&context.cluster, &query.of)?;
     find(context, &Call::new("receipts", CallerState::Anonymous), query).await
 }
 
@@ -78,7 +79,9 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
     // The id of a client without hooks may also be its name, and so is among the holders.
     let mut senders = BTreeSet::from([query.of.clone()]);
     if !query.of.caller_kind().is_conversation() {
-        senders.extend(context.read(|view| conversations::holders(view, &query.of)).await?.value);
+        let holders = context.read(|view| conversations::holders(view, &query.of)).await?.value;
+        let is_own = |id: &String| owner::check_caller(&context.cluster, id).is_ok();
+        senders.extend(holders.into_iter().filter(is_own));
     }
     let queued: Vec<_> = senders.iter().flat_map(|id| context.outbox.of(id)).collect();
 
