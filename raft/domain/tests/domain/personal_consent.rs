@@ -11,8 +11,8 @@ use nexus_domain::{NodeId, TaskId, consent};
 
 use crate::colleagues::{answer, deny, remove};
 use crate::logs::owners::{
-    ALPHA, ANNA, BEN, BETA, GUEST, Owners, Sender, TEMPORARY, add, commit, configure, holding,
-    plan, push, step,
+    ALPHA, ANNA, BEN, BETA, GUEST, Owners, Sender, TEMPORARY, WORKER, add, commit, configure,
+    holding, plan, push, step,
 };
 use crate::logs::ownership::{claim, set_owner, start};
 
@@ -234,4 +234,22 @@ fn always_for_a_person_lets_them_neither_purge_nor_remove() {
     owners.refuse(BETA, set_owner(laptop, BEN.1), "is not yours");
     owners.run(ANNA, purge);
     owners.run(ALPHA, remove(laptop));
+}
+
+#[test]
+fn agent_claims_a_colleagues_task_only_after_its_owner_has_agreed() {
+    let mut owners = start();
+    let claim = |task| step(TaskId(task), Move::Claim);
+    for _ in 0..3 {
+        owners.run(BEN, plan(None));
+    }
+    owners.refuse(WORKER, claim(1), "it comes from ben");
+    owners.agree_to(TaskId(1), ANNA, WORKER);
+    owners.run(WORKER, claim(1));
+
+    // A person's claim needs no other yes, and neither covers another task.
+    owners.run(ANNA, claim(2));
+    owners.refuse(WORKER, claim(3), "nexus access trust NAME");
+    owners.run(ANNA, trust_person(BEN));
+    owners.run(WORKER, claim(3));
 }

@@ -274,6 +274,18 @@ impl TaskSources {
         found.into_iter().collect()
     }
 
+    /// Returns a source that keeps an open agent from claiming the task. An earlier claim does not
+    /// count, because the consent behind it may have been withdrawn.
+    pub(crate) fn missing_claim(
+        mut self,
+        trust: &Trust,
+        machine: NodeId,
+        agent: &str,
+    ) -> Option<NodeId> {
+        self.own.claim = None;
+        self.missing(trust, machine, Some(agent)).first().copied()
+    }
+
     /// Returns a source that keeps a machine from pushing the task. An agent approves on behalf of
     /// the task's authors, so a colleague cannot get consent by choosing an agent of this machine.
     pub(crate) fn missing_push(&self, trust: &Trust, machine: NodeId) -> Option<NodeId> {

@@ -59,6 +59,7 @@ fn tasks(owners: &mut Owners) {
     let task = TaskId(2);
     owners.register(agent);
     owners.run(BEN, plan(None));
+    owners.agree_to(task, BEN, agent);
     owners.run(agent, step(task, Move::Claim));
     let from = None;
     let base = commit("1");

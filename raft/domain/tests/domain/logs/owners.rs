@@ -1,6 +1,7 @@
 //! A cluster with two owners and a temporary machine, which records its log.
 
 use nexus_domain::command::board::{Evidence, Move, Plan};
+use nexus_domain::command::consent::{Answer, ConsentCommand, Subject};
 use nexus_domain::command::landing::Follow;
 use nexus_domain::command::repos::{AddRepo, RepoSettings, Report, Stored};
 use nexus_domain::command::tokens::TokenSpec;
@@ -10,7 +11,7 @@ use nexus_domain::command::{
 };
 use nexus_domain::{
     Actor, Answered, CommitId, Entry, MemoryStore, NodeId, Proposal, Rejection, Reply, RepoId,
-    RequestId, Stamp, TaskId, tasks, testing,
+    RequestId, Stamp, TaskId, consent, tasks, testing,
 };
 
 use super::base;
@@ -136,10 +137,26 @@ impl Owners {
         self.report(task, Report::Publishing { task, result, branch })
     }
 
+    /// If a task lacks the consent of [`ALPHA`], has `by` assign it to an agent there, and agrees.
+    pub(crate) fn agree_to(&mut self, task: TaskId, by: Sender, (_, agent): Sender) {
+        let subject = Subject::Task(task);
+        if consent::missing(&self.store, ALPHA.0, &subject).unwrap().is_empty() {
+            return;
+        }
+        self.run(by, step(task, Move::Assign { owner: Some(agent.into()), tokens_max: None }));
+
+        let requests = consent::requests(&self.store, ALPHA.0).unwrap();
+        let revision = requests.iter().find(|it| it.subject == subject).unwrap().revision;
+        let yes =
+            ConsentCommand::Answer { subject, revision, answer: Answer::Once, by: ANNA.1.into() };
+        self.run(ALPHA, Command::Consent(yes));
+    }
+
     /// Creates a task in the repository, for which [`WORKER`] then submits a commit.
     pub(crate) fn submit(&mut self, author: Sender, approver: Option<Sender>) -> TaskId {
         let created = self.run(author, plan(approver));
         let Reply::Task { id: task, .. } = created else { panic!("{created:?}") };
+        self.agree_to(task, author, WORKER);
         self.run(WORKER, step(task, Move::Claim));
         let base = commit("1");
         let result = stored("2");

@@ -5,12 +5,14 @@
 
 use alloc::format;
 
+use crate::cluster;
 use crate::conversation::{assignments, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Read;
 use crate::protocol::calendar;
 use crate::protocol::limits::team;
 use crate::protocol::rejection::Rejection;
+use crate::work::consent::{self, TaskSources, Trust};
 use crate::work::tasks::commands::promises;
 use crate::work::tasks::landing::{commits, queue};
 use crate::work::tasks::model::{Action, CodeChange, Outcome, PromiseStatus, Stage};
@@ -131,6 +133,7 @@ fn permit_claim(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandErro
     if let Some(refusal) = token_access::refuse_task(state, by, &update.workflow)? {
         return Err(refusal.into());
     }
+    check_consent(state, update)?;
     if !update.is_by_person() && assignments::load(state, by)? >= team::IN_PROGRESS_MAX {
         return Err(Rejection::full(
             "caller: has 4 tasks in progress, which is the limit; submit or release one first",
@@ -143,6 +146,26 @@ fn permit_claim(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandErro
         return Err(Rejection::full(what).into());
     }
     Ok(())
+}
+
+/// Checks that an agent's owner has agreed to each source of the task. A person's claim is a yes.
+fn check_consent(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandError> {
+    if update.is_by_person() {
+        return Ok(());
+    }
+    let Some(machine) = consent::machine_of(state, &update.by)? else { return Ok(()) };
+    let trust = Trust::load(state)?;
+    let sources = TaskSources::load(state, &update.workflow)?;
+    let Some(source) = sources.missing_claim(&trust, machine, &update.by) else { return Ok(()) };
+
+    let machine_name = cluster::display_name(state, source)?;
+    let name = trust.person_name(source).unwrap_or(&machine_name);
+    let why = format!(
+        "it comes from {name}, so your user must agree first. To agree once, they assign it to you \
+         with `nexus task reassign ID AGENT`, and answer in `nexus access consent`. To agree \
+         always, they run `nexus access trust NAME`"
+    );
+    Err(update.conflict(&why).into())
 }
 
 /// Checks that the caller may review the task: a person or its reviewer, and never its owner.
