@@ -138,7 +138,12 @@ impl Node {
         folder: &str,
         resumes: Option<&str>,
     ) -> (String, String) {
-        self.running.issue_run_token(Path::new(folder), resumes).await.unwrap()
+        self.running.issue_run_token(Path::new(folder), resumes, None).await.unwrap()
+    }
+
+    /// Returns the secret of a token for a run that answers in a room or meeting.
+    pub(crate) async fn issue_reply_token(&self, room: &str) -> String {
+        self.running.issue_run_token(Path::new("/src/test"), None, Some(room)).await.unwrap().1
     }
 
     /// Returns the time of a person's last recorded visit to their Inbox.

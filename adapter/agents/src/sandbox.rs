@@ -85,6 +85,8 @@ pub struct Sandbox {
     pub workspace: Option<SandboxWorkspace>,
     /// The folder that it shows in place of a workspace. Its downloads then end with it.
     pub user_folder: Option<UserFolder>,
+    /// True if the agent works for another person, and so gets none of the owner's instructions.
+    pub is_for_other_person: bool,
     /// The project's variables and services.
     pub additions: Additions,
     /// True if the program fails with a service, as a check must. An agent may be there to fix it.
@@ -101,6 +103,12 @@ pub struct Sandbox {
 }
 
 impl Sandbox {
+    /// Returns whether commands reach no host, not even a registry. Another person's run could
+    /// send a user's folder there.
+    pub(crate) fn is_offline(&self) -> bool {
+        self.is_for_other_person && self.user_folder.is_some()
+    }
+
     /// Returns whether commands get a variable.
     pub fn has_variable(&self, name: &str) -> bool {
         self.additions.variables.contains_key(name)

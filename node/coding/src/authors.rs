@@ -4,7 +4,7 @@
 //! the author.
 
 use nexus_contract::audit::AuditEntry;
-use nexus_domain::{TaskId, tasks};
+use nexus_domain::{NodeId, TaskId, tasks};
 use nexus_node_core::machines::Machines;
 use nexus_raft::Cluster;
 
@@ -14,12 +14,17 @@ pub(crate) struct Author {
     id: String,
     /// The other machine that has written them, or all of them if several have.
     machine: Option<String>,
+    /// The machines that have written them.
+    pub(crate) nodes: Vec<NodeId>,
 }
 
 impl Author {
     /// Looks up the machines of a task that the caller `id` has created.
     pub(crate) fn of_task(cluster: &Cluster, task: TaskId, id: &str) -> Self {
-        Self { id: id.to_owned(), machine: other_machines(cluster, task) }
+        let found = cluster.read_local(|view| tasks::task(view, task)).ok().flatten();
+        let ledger = found.and_then(|task| task.workflow?.consent);
+        let nodes = Vec::from_iter(ledger.iter().flat_map(|ledger| ledger.authors()));
+        Self { id: id.to_owned(), machine: other_machines(cluster, &nodes), nodes }
     }
 
     /// Puts the author in place of an entry's sender.
@@ -31,11 +36,9 @@ impl Author {
     }
 }
 
-fn other_machines(cluster: &Cluster, task: TaskId) -> Option<String> {
-    let read = cluster.read_local(|view| Ok((tasks::task(view, task)?, Machines::load(view)?)));
-    let (task, machines) = read.ok()?;
-    let ledger = task?.workflow?.consent?;
-    let others = ledger.authors().filter(|node| *node != cluster.node());
+fn other_machines(cluster: &Cluster, nodes: &[NodeId]) -> Option<String> {
+    let machines = cluster.read_local(|view| Machines::load(view)).ok()?;
+    let others = nodes.iter().copied().filter(|node| *node != cluster.node());
     let names: Vec<_> = others.map(|node| machines.name(node)).collect();
     (!names.is_empty()).then(|| names.join(","))
 }

@@ -366,6 +366,8 @@ pub(crate) struct Requester<'a> {
     pub(crate) purpose: &'a Purpose,
     /// The author of the task that the run is for.
     pub(crate) author: Option<&'a Author>,
+    /// The id of the room or meeting in which the run answers.
+    pub(crate) room: Option<&'a str>,
 }
 
 impl<'a> Requester<'a> {
@@ -378,6 +380,7 @@ impl<'a> Requester<'a> {
             allowed: None,
             purpose: &Purpose::Prompt,
             author: None,
+            room: None,
         }
     }
 

@@ -188,6 +188,7 @@ impl Replies {
         let requester = Requester {
             allowed: reply.allowed,
             purpose: &reply.purpose,
+            room: Some(rooms::id_of(reply.room)),
             ..self.requester(reply.machines, by)
         };
         let since = Instant::now();

@@ -64,7 +64,8 @@ pub fn socket_folder(context: &Context) -> PathBuf {
 /// Issues a token for a run in a folder of this node, and returns once the socket is open.
 ///
 /// The token works only on this node's socket. Its sessions keep their normal ids, so it may act
-/// only as `resumes`, and as a few sessions that the cluster does not know yet.
+/// only as `resumes`, and as a few sessions that the cluster does not know yet. It sees
+/// `room`, in which the run answers.
 ///
 /// # Errors
 /// If there are too many run tokens, or the socket cannot be opened.
@@ -73,6 +74,7 @@ pub async fn issue_for_run(
     context: &Context,
     folder: &Path,
     resumes: Option<&str>,
+    room: Option<&str>,
     valid_for: Duration,
 ) -> Result<RunToken, ApiError> {
     let label = folder.file_name().unwrap_or_default().to_string_lossy();
@@ -88,6 +90,7 @@ pub async fn issue_for_run(
         expires_at: created_at.saturating_add(millis),
         sessions: resumes.map(str::to_owned).into_iter().collect(),
         folder: folder.display().to_string(),
+        room: room.map(str::to_owned),
     };
     context.tokens.add(hash(&secret), grant)?;
     if let Err(error) = wait_until_open(context, Channel::Socket).await {

@@ -120,10 +120,11 @@ impl InMemoryNode {
         &self,
         folder: &Path,
         resumes: Option<&str>,
+        room: Option<&str>,
     ) -> Result<(String, String), ApiError> {
         let context = &self.running.node.context;
         let valid_for = Duration::from_secs(3_600);
-        let token = agent_tokens::issue_for_run(context, folder, resumes, valid_for).await?;
+        let token = agent_tokens::issue_for_run(context, folder, resumes, room, valid_for).await?;
         Ok((token.name, token.secret))
     }
 

@@ -153,3 +153,19 @@ async fn token_and_run_see_the_tasks_of_their_repository() {
         assert_eq!(call(&token, &codex("s"), "list_tasks", json!({})).await["count"], count);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn run_reads_only_the_room_or_meeting_in_which_it_answers() {
+    let node = Node::bootstrap("desk").await;
+    let meeting = plant(&node).await;
+    call(&node, &pia(), "send_message", json!({"meetingId": meeting, "message": MARK})).await;
+    for (own, other) in [(MARK, meeting.as_str()), (meeting.as_str(), MARK)] {
+        let token = TokenClient::connect(node.data(), &node.issue_reply_token(own).await).await;
+        let agent = codex(if own == MARK { "mentioned" } else { "invited" });
+        let read = |room: &str| json!({"meetingId": room, "afterId": 0});
+        let posts = call(&token, &agent, "read_messages", read(own)).await;
+        assert!(posts["messages"].to_string().contains(MARK), "{posts}");
+        let refused = token.http().call_as(&agent, "read_messages", read(other), None).await;
+        assert_refused(refused, "conflict", CANNOT);
+    }
+}

@@ -100,6 +100,8 @@ impl Sandboxed {
             program: program.clone(),
             mcp_servers: wanted.sandbox.rules.mcp_servers.clone(),
             hosts: wanted.sandbox.rules.hosts.clone(),
+            is_for_other_person: sandbox.is_for_other_person,
+            is_offline: sandbox.is_offline(),
             mcp_url: format!("http://{}{PATH_MCP}", to_node.local_addr()?),
             service_port: to_service.local_addr()?.port(),
             service_token_hash: HEXLOWER.encode(digest(&SHA256, token.as_bytes()).as_ref()),

@@ -58,6 +58,8 @@ pub(super) struct Hosts {
     pub(super) named: BTreeSet<String>,
     /// The node's own proxy, and its `no_proxy`.
     pub(super) upstream: Option<(String, String)>,
+    /// True if no host is allowed, not even a registry.
+    pub(super) is_offline: bool,
 }
 
 /// The addresses to which a host may resolve.
@@ -70,6 +72,9 @@ pub(super) enum Reach {
 impl Hosts {
     /// Returns the addresses that a host may have; `None` if it is not allowed.
     pub(super) fn reach(&self, host: &str, port: u16) -> Option<Reach> {
+        if self.is_offline {
+            return None;
+        }
         let has_port =
             |ports: Option<u16>| ports.map_or(WEB_PORTS.contains(&port), |it| it == port);
         let rules = self.named.iter().map(|rule| split_port(rule));
@@ -86,7 +91,7 @@ impl Hosts {
     /// reach a private address, so the name needs a rule other than [`ALL_PUBLIC`].
     pub(super) fn may_be_unresolved(&self, host: &str, port: u16) -> bool {
         let named = self.named.iter().filter(|rule| *rule != ALL_PUBLIC).cloned().collect();
-        Self { named, upstream: None }.reach(host, port).is_some()
+        Self { named, upstream: None, is_offline: self.is_offline }.reach(host, port).is_some()
     }
 
     /// Returns whether a host is a registry, or a rule has its exact name.
@@ -227,7 +232,8 @@ mod tests {
     #[test]
     fn only_a_host_that_is_named_exactly_may_be_private() {
         let typed = [" HTTPS://Git.Corp./a ", "*.example.com", "db:5432"];
-        let hosts = Hosts { named: typed.map(|it| parse_host(it).unwrap()).into(), upstream: None };
+        let hosts =
+            Hosts { named: typed.map(|it| parse_host(it).unwrap()).into(), ..Hosts::default() };
         for (host, port, reach) in [
             ("git.corp", 443, Some(Reach::Any)),
             ("git.corp", 22, None),
@@ -244,12 +250,18 @@ mod tests {
 
     #[test]
     fn rule_for_all_hosts_covers_only_public_addresses_on_web_ports() {
-        let hosts = Hosts { named: [parse_host(" * ").unwrap()].into(), upstream: None };
+        let hosts = Hosts { named: [parse_host(" * ").unwrap()].into(), ..Hosts::default() };
         assert_eq!(hosts.reach("docs.test", 443), Some(Reach::Public));
         assert_eq!(hosts.reach("localhost", 80), Some(Reach::Public));
         assert_eq!(hosts.reach("docs.test", 22), None);
         assert!(hosts.may_be_unresolved("pypi.org", 443) && !hosts.may_be_unresolved("wiki", 443));
         assert!(parse_host("https://*").is_err());
+    }
+
+    #[test]
+    fn offline_sandbox_reaches_no_registry() {
+        assert!(Hosts::default().reach("pypi.org", 443).is_some());
+        assert_eq!(Hosts { is_offline: true, ..Hosts::default() }.reach("pypi.org", 443), None);
     }
 
     #[test]

@@ -64,7 +64,10 @@ impl Instance {
         fs::set_permissions(folder, Permissions::from_mode(0o700))?;
         let settings = Settings::read(sandbox);
         let named = settings.registries().into_iter().chain(sandbox.rules.hosts.iter().cloned());
-        let hosts = Hosts { named: named.collect(), upstream: upstream_proxy() };
+        let is_offline = sandbox.is_offline();
+        // A named host on the loopback is forwarded without the proxy.
+        let named = named.filter(|_| !is_offline).collect();
+        let hosts = Hosts { named, upstream: upstream_proxy(), is_offline };
         let needs = agent.map(|agent| agent.needs);
         let variables = settings.environment(sandbox);
         let mut of_project =
@@ -128,6 +131,7 @@ impl Instance {
         let mut agent = commands.for_agent();
         fs::create_dir_all(&facts.agent_home)?;
         agent.bind(facts.agent_home.canonicalize()?, &facts.agent_home, true);
+        needs.hidden.iter().for_each(|folder| agent.hide(folder));
         // A home that a dotfile manager has built may be read-only.
         let writable = needs.writable.iter().filter(|folder| fs::create_dir_all(folder).is_ok());
         let writable = Vec::from_iter(writable.flat_map(fs::canonicalize));

@@ -286,7 +286,7 @@ impl Layout {
     }
 
     /// Covers a path wherever a mount shows it.
-    fn hide(&mut self, path: &Path) {
+    pub(super) fn hide(&mut self, path: &Path) {
         let Ok(real) = path.canonicalize() else { return };
         let cover =
             if real.is_dir() { Content::Empty } else { Content::ReadOnly("/dev/null".into()) };

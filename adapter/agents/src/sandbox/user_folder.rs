@@ -37,6 +37,8 @@ pub struct UserFolder {
     pub(super) path: PathBuf,
     /// True for the home, of which only the ordinary files and folders are visible.
     pub(super) is_home: bool,
+    /// True if none of its entries are visible.
+    is_emptied: bool,
     is_writable: bool,
     /// The logins and the node's data, wherever their links lead. No path is inside another.
     pub(super) secrets: Vec<PathBuf>,
@@ -96,10 +98,18 @@ impl UserFolder {
             borrowed: protected.borrowed_by(&path),
             path,
             is_home,
+            is_emptied: false,
             secrets,
             trusted,
             instructions,
         })
+    }
+
+    /// Shows the home as an empty folder, unless a grant names it. `granted` has the folders of the
+    /// grants that cover this one. Returns whether it is now empty.
+    pub fn empty_unnamed_home(&mut self, granted: &[PathBuf]) -> bool {
+        self.is_emptied = self.is_home && !granted.iter().any(|it| self.path.starts_with(it));
+        self.is_emptied
     }
 
     /// Returns whether commands can change the folder.
@@ -133,6 +143,9 @@ impl UserFolder {
             target: path.to_owned(),
             is_writable,
         };
+        if self.is_emptied {
+            return Ok(Vec::new());
+        }
         if self.is_home {
             let entries = fs::read_dir(&self.path)?.flatten().map(|entry| entry.path());
             let is_shown =
@@ -237,6 +250,7 @@ mod tests {
         UserFolder {
             path: path.to_owned(),
             is_home,
+            is_emptied: false,
             is_writable: !is_home,
             secrets: Vec::new(),
             trusted: vec![path.join("team/shop/.git"), "/elsewhere/.git".into()],
@@ -292,5 +306,20 @@ mod tests {
         fs::rename(top.join("shop"), top.join("old")).unwrap();
         std::os::unix::fs::symlink("private", top.join("shop")).unwrap();
         assert!(pin.check().is_err() && Pin::of(&mount).is_err());
+    }
+
+    #[test]
+    fn home_is_empty_unless_a_grant_names_it() {
+        let top = tempfile::tempdir().unwrap();
+        let top = top.path().canonicalize().unwrap();
+        fs::write(top.join("diary.txt"), "").unwrap();
+        let count = |is_home, granted: &[PathBuf]| {
+            let mut opened = folder(&top, is_home);
+            opened.empty_unnamed_home(granted);
+            opened.mounts().unwrap().len()
+        };
+        assert_eq!(count(true, &[]), 0);
+        assert_eq!(count(true, std::slice::from_ref(&top)), 1);
+        assert_eq!(count(false, &[]), 1);
     }
 }

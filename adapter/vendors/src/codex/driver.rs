@@ -93,7 +93,7 @@ impl Driver for CodexDriver {
     }
 
     fn sandbox_needs(&self, sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
-        Ok(sandboxed::needs(sandbox))
+        sandboxed::needs(sandbox)
     }
 
     fn repeats_answer_at_end(&self) -> bool {

@@ -21,6 +21,8 @@ pub const SERVICE_PORT: u16 = 61_500;
 /// The agent's variable with the token for [`TaskSandbox::mcp_url`].
 pub const ENV_MCP_TOKEN: &str = "NEXUS_RUN_TOKEN";
 
+/// The skill that `nexus setup` installs, in the agent's folder.
+const OWN_SKILL: &str = "skills/nexus";
 /// The number of links in one path that Linux follows.
 const LINKS_MAX: usize = 40;
 
@@ -46,6 +48,11 @@ pub struct TaskSandbox {
     pub mcp_servers: Vec<String>,
     /// The owner's rules for hosts.
     pub hosts: Vec<String>,
+    /// True if the agent works for another person. It then gets none of the owner's instructions,
+    /// skills, hooks and plugins.
+    pub is_for_other_person: bool,
+    /// True if commands reach no host. The agent then does not search the web either.
+    pub is_offline: bool,
     /// The address of the MCP server of nexus.
     pub mcp_url: String,
     /// The host's loopback port that leads to [`SERVICE_PORT`].
@@ -160,6 +167,8 @@ pub struct SandboxNeeds {
     pub read_only: Vec<PathBuf>,
     /// Paths that the agent and commands can only read.
     pub shared: Vec<PathBuf>,
+    /// Folders in the agent's folder that it sees empty, apart from the shared paths in them.
+    pub hidden: Vec<PathBuf>,
     /// Folders below those in which the agent itself can write.
     pub writable: Vec<PathBuf>,
     /// The login's files in the agent's folder. The agent renews them, even through a link.
@@ -174,4 +183,28 @@ pub struct SandboxNeeds {
     pub kept: Vec<KeptFolder>,
     /// The folder of the workspace that the agent sees as [`TaskSandbox::project`] has it.
     pub overlay: Option<&'static str>,
+}
+
+impl SandboxNeeds {
+    /// Empties the files and folders with these names in the agent's folder, and shares only the
+    /// skill of nexus, which has Claude Code's hooks too.
+    pub(crate) fn withhold(&mut self, agent_home: &Path, names: &[&str]) {
+        let paths = Vec::from_iter(names.iter().map(|name| agent_home.join(name)));
+        let is_kept = |path: &Path| !paths.iter().any(|it| path.starts_with(it));
+        let own = agent_home.join(OWN_SKILL);
+        self.read_only.retain(|path| is_kept(path));
+        self.writable.retain(|path| is_kept(path));
+        self.rewritten.retain(|(path, _)| is_kept(path) || path.starts_with(&own));
+
+        // Nothing can be mounted below a link whose target the sandbox lacks.
+        let is_linked = own.parent().is_some_and(Path::is_symlink) || !own.exists();
+        self.shared = Vec::from_iter(if is_linked { own.canonicalize().ok() } else { Some(own) });
+        for path in paths {
+            if path.is_dir() {
+                self.hidden.push(path);
+            } else if path.is_file() {
+                self.rewritten.push((path, String::new()));
+            }
+        }
+    }
 }

@@ -293,6 +293,11 @@ fn remove(root: &CstObject, scope: Scope, should_remove: impl Fn(&str, &Value, P
     }
 }
 
+/// Returns whether a hook runs nexus.
+pub(crate) fn is_of_nexus(handler: &Value) -> bool {
+    Program::of_handler(handler) == Some(Program::Nexus)
+}
+
 /// Returns the position of each hook of nexus: event, group index and handler index.
 pub(crate) fn places(text: &str) -> Vec<(String, usize, usize)> {
     let hooks: Value = serde_json::from_str(text).unwrap_or_default();
@@ -301,7 +306,7 @@ pub(crate) fn places(text: &str) -> Vec<(String, usize, usize)> {
         for (group, at) in groups.as_array().into_iter().flatten().zip(0..) {
             let handlers = group.get(HOOKS).and_then(Value::as_array).into_iter().flatten();
             for (handler, within) in handlers.zip(0..) {
-                if Program::of_handler(handler) == Some(Program::Nexus) {
+                if is_of_nexus(handler) {
                     places.push((event.clone(), at, within));
                 }
             }

@@ -193,15 +193,24 @@ fn prompt(action: &Action<'_>, place: &Place, sender: &str) -> ApprovalPrompt {
     };
     let effect = match (&action.cause, &place.folder) {
         (Cause::Mention { may_edit: true }, Some(folder)) => format!(
-            "It runs once. It can read your files, and edit those in {folder}. Every machine can \
-             read its answer. A yes grants nothing else."
+            "It runs once. It can read and edit the files in {folder}. Every machine can read its \
+             answer. A yes grants nothing else."
         ),
-        (Cause::Mention { .. }, _) => "It runs once. It can read your files, but not change them. \
-             Every machine can read its answer. A yes grants nothing else."
+        (Cause::Mention { .. }, Some(folder)) => format!(
+            "It runs once. It can read the files in {folder}, but not change them. Every machine \
+             can read its answer. A yes grants nothing else."
+        ),
+        (Cause::Mention { .. }, None) => "It runs once. It can read its session's folder, but not \
+             change it. Every machine can read its answer. A yes grants nothing else."
             .to_owned(),
-        (Cause::Invitation { .. }, _) => format!(
-            "It was invited by {sender}. Until the meeting ends, it can read your files, but not \
-             change them. Every machine can read its answers. A yes grants nothing else."
+        (Cause::Invitation { .. }, Some(folder)) => format!(
+            "It was invited by {sender}. Until the meeting ends, it can read the files in \
+             {folder}, but not change them. Every machine can read its answers. A yes grants \
+             nothing else."
+        ),
+        (Cause::Invitation { .. }, None) => format!(
+            "It was invited by {sender}. Until the meeting ends, it can read its session's folder, \
+             but not change it. Every machine can read its answers. A yes grants nothing else."
         ),
     };
     ApprovalPrompt {

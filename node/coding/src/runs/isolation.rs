@@ -46,6 +46,19 @@ const PLANS_ONLY: &str =
 const NO_PROJECT: &str =
     "read-only, because this folder is the home or has settings: choose the folder of a project";
 
+/// Explains why another person's run finds no files.
+const EMPTY_HOME: &str =
+    "the home appears empty, because no permission names it: choose the folder of a project";
+
+/// The people for whom a run works.
+#[derive(Clone, Copy)]
+pub(super) struct Audience<'a> {
+    /// True if another person has sent the prompt, or given the task instructions.
+    pub(super) is_other_person: bool,
+    /// The room or meeting in which the run answers, and which its token therefore sees.
+    pub(super) room: Option<&'a str>,
+}
+
 /// The workspace of a task, as its own record describes it.
 struct TaskWorkspace {
     repo: RepoId,
@@ -100,7 +113,7 @@ impl RunIsolation {
         &self,
         mut request: RunRequest,
         image: Option<&str>,
-        is_for_other_person: bool,
+        audience: Audience<'_>,
         start: impl FnOnce(RunRequest) -> Result<Run, ApiError>,
     ) -> Result<Run, ApiError> {
         let recorded = request.prior.as_ref().and_then(|prior| prior.folder.as_deref());
@@ -139,14 +152,17 @@ impl RunIsolation {
             if needs_sandbox(&request, workspace.as_ref()) {
                 let folder = folder.to_owned();
                 match self.probe(request.agent).boxed().await? {
-                    Ok(()) => return Box::pin(self.start_in_folder(request, folder, start)).await,
-                    Err(why) if request.is_restricted && is_for_other_person => {
+                    Ok(()) => {
+                        return Box::pin(self.start_in_folder(request, folder, audience, start))
+                            .await;
+                    }
+                    Err(why) if request.is_restricted && audience.is_other_person => {
                         return Err(no_sandbox_error(&why));
                     }
                     Err(_unavailable) => {}
                 }
             }
-            return self.start_on_host(request, workspace, start).await;
+            return self.start_on_host(request, workspace, audience, start).await;
         };
         if session.is_some() && !recorded.is_some_and(|it| container.container.shares(it)) {
             let text = "this session began outside the container's folder, so the container does \
@@ -155,8 +171,14 @@ impl RunIsolation {
         }
         let folder = container.folder.clone();
         let resumes = if request.fork_of.is_none() { session.as_deref() } else { None };
-        let token =
-            agent_tokens::issue_for_run(&self.context, &folder, resumes, TOKEN_VALIDITY).await?;
+        let token = agent_tokens::issue_for_run(
+            &self.context,
+            &folder,
+            resumes,
+            audience.room,
+            TOKEN_VALIDITY,
+        )
+        .await?;
         self.connect(&mut container.container, token.secret);
         request.workspace = request.workspace.take().or(last);
         request.place = Place::Container(Box::new(container));
@@ -170,6 +192,7 @@ impl RunIsolation {
         &self,
         mut request: RunRequest,
         workspace: Option<TaskWorkspace>,
+        audience: Audience<'_>,
         start: impl FnOnce(RunRequest) -> Result<Run, ApiError>,
     ) -> Result<Run, ApiError> {
         let Some(TaskWorkspace { repo, isolation, root }) = workspace else {
@@ -191,7 +214,7 @@ impl RunIsolation {
         }
         let sandbox = self.sandbox(&repo, root).boxed().await.map_err(ApiError::invalid)?;
         let place = Confined::Sandbox(sandbox.folder.clone());
-        Box::pin(self.start_in_sandbox(request, sandbox, place, start)).await
+        Box::pin(self.start_in_sandbox(request, sandbox, place, audience, start)).await
     }
 
     /// Checks that an agent can run in a sandbox here. The inner error says why it cannot.
@@ -208,14 +231,16 @@ impl RunIsolation {
         &self,
         request: RunRequest,
         folder: PathBuf,
+        audience: Audience<'_>,
         start: impl FnOnce(RunRequest) -> Result<Run, ApiError>,
     ) -> Result<Run, ApiError> {
         let programs = Arc::clone(&self.programs);
         let socket = agent_tokens::socket_folder(&self.context).join(agent_tokens::SOCKET_NAME);
-        let describe = move || in_user_folder(request, folder, &programs, socket);
+        let is_other_person = audience.is_other_person;
+        let describe = move || in_user_folder(request, folder, is_other_person, &programs, socket);
         let described = self.context.jobs.blocking("describe a sandbox", describe).await;
         let (request, sandbox) = described.map_err(ApiError::internal)??;
-        self.start_in_sandbox(request, sandbox, Confined::UserFolder, start).await
+        self.start_in_sandbox(request, sandbox, Confined::UserFolder, audience, start).await
     }
 
     /// Gives a sandbox its token, and starts a run in it.
@@ -224,13 +249,20 @@ impl RunIsolation {
         mut request: RunRequest,
         mut sandbox: RunSandbox,
         place: Confined,
+        audience: Audience<'_>,
         start: impl FnOnce(RunRequest) -> Result<Run, ApiError>,
     ) -> Result<Run, ApiError> {
+        sandbox.sandbox.is_for_other_person = audience.is_other_person;
         let folder = sandbox.folder.clone();
         let resumes = request.session_id.as_deref().map(|id| session_key(request.agent, id));
-        let token =
-            agent_tokens::issue_for_run(&self.context, &folder, resumes.as_deref(), TOKEN_VALIDITY)
-                .await?;
+        let token = agent_tokens::issue_for_run(
+            &self.context,
+            &folder,
+            resumes.as_deref(),
+            audience.room,
+            TOKEN_VALIDITY,
+        )
+        .await?;
         let variables =
             [(ENV_URL, client_url(token.secret.clone())), (ENV_MCP_TOKEN, token.secret)];
         sandbox.variables.0.extend(variables.map(|(name, value)| (name.to_owned(), value)));
@@ -423,6 +455,7 @@ fn needs_sandbox(request: &RunRequest, workspace: Option<&TaskWorkspace>) -> boo
 fn in_user_folder(
     mut request: RunRequest,
     folder: PathBuf,
+    is_for_other_person: bool,
     programs: &Programs,
     socket: PathBuf,
 ) -> Result<(RunRequest, RunSandbox), ApiError> {
@@ -432,13 +465,17 @@ fn in_user_folder(
     // Only the owner's own prompts have no protected data.
     let protected = request.protected.as_ref().ok_or_else(|| ApiError::internal("unprotected"))?;
     let opened = UserFolder::open(real.clone(), &request, protected, programs);
-    let opened = opened.map_err(|why| ApiError::because(Reason::NotAllowed, why))?;
+    let mut opened = opened.map_err(|why| ApiError::because(Reason::NotAllowed, why))?;
+    let is_emptied = is_for_other_person && opened.empty_unnamed_home(&request.within);
     let is_writable = opened.is_writable();
     let sandbox = opened.into_sandbox(programs, &protected.data);
 
     if request.permission_mode == PermissionMode::Edit && !is_writable {
         request.permission_mode = PermissionMode::ReadOnly;
         request.remark = Some(NO_PROJECT);
+    }
+    if is_emptied {
+        request.remark = Some(EMPTY_HOME);
     }
     let sandbox = RunSandbox::in_folder(sandbox, real, socket).map_err(ApiError::internal)?;
     Ok((request, sandbox))

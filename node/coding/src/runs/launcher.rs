@@ -13,12 +13,12 @@ use nexus_contract::agents::{AgentKind, PermissionMode, Run, Session, SessionSta
 use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, ErrorCode, Reason};
-use nexus_domain::{NodeId, repos};
+use nexus_domain::repos;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
 
-use super::isolation::RunIsolation;
+use super::isolation::{Audience, RunIsolation};
 use super::recorder::RunRecorder;
 use super::shared_home::Claims;
 use crate::access::control::AccessControl;
@@ -154,8 +154,7 @@ impl RunLauncher {
                 .map(u64::from),
             prior: prior.map(|origin| self.prior_session(origin)),
         };
-        let run =
-            Box::pin(self.start(run_request, request.image.as_deref(), requester.node)).await?;
+        let run = Box::pin(self.start(run_request, request.image.as_deref(), requester)).await?;
         self.recorder.record_in_background(run.clone(), requester);
         Ok(run)
     }
@@ -180,14 +179,18 @@ impl RunLauncher {
         &self,
         request: RunRequest,
         image: Option<&str>,
-        from: NodeId,
+        requester: Requester<'_>,
     ) -> Result<Run, ApiError> {
         // Identify the binary first: an unrelated program may have the same name.
         self.programs.find(request.agent).await;
         let start = |request| self.runs.start(request).map_err(api_error);
-        let is_for_other_person = !self.control.is_own_machine(from);
+        let from = requester.node;
+        let authors = requester.author.iter().flat_map(|author| &author.nodes);
+        let is_other_person =
+            authors.chain([&from]).any(|node| !self.control.is_own_machine(*node));
+        let audience = Audience { is_other_person, room: requester.room };
         let is_built_prompt = request.purpose.has_built_prompt();
-        let run = self.isolation.start(request, image, is_for_other_person, start).await?;
+        let run = self.isolation.start(request, image, audience, start).await?;
         let is_follow_up = !is_built_prompt && run.permission_mode != PermissionMode::ReadOnly;
         if is_follow_up && let Some(folder) = self.isolation.workspace_of(run.workspace.as_ref()) {
             // The actor of this step in the task's history is nexus, so its text names the person.

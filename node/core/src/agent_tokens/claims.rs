@@ -47,7 +47,9 @@ impl Bearer {
             |id: &String| [id.clone(), context.presence.conversation_of_session(id)];
         let agents = sessions.flat_map(with_conversation).chain([self.instance(None)]).collect();
         let query = |view: &View<'_>| match &run {
-            Some(grant) => tokens::Scope::of_run(view, agents, &grant.folder),
+            Some(grant) => {
+                tokens::Scope::of_run(view, agents, &grant.folder, grant.room.as_deref())
+            }
             // A run token that has just ended is in no state, and so gets an empty scope.
             None => tokens::Scope::of_token(view, &self.name),
         };

@@ -49,6 +49,8 @@ pub struct RunGrant {
     pub sessions: BTreeSet<String>,
     /// The folder in which the run works.
     pub folder: String,
+    /// The id of the room or meeting in which the run answers.
+    pub room: Option<String>,
 }
 
 /// This node's run tokens and listeners.
@@ -111,7 +113,9 @@ impl LocalTokens {
     pub fn scope_of(&self, state: &dyn Read, id: &str) -> Result<Option<Scope>, Fault> {
         let run = nexus_rt::lock(&self.runs).values().find(|it| it.sessions.contains(id)).cloned();
         match run {
-            Some(grant) => Scope::of_run(state, grant.sessions, &grant.folder).map(Some),
+            Some(grant) => {
+                Scope::of_run(state, grant.sessions, &grant.folder, grant.room.as_deref()).map(Some)
+            }
             None => Scope::of_caller(state, id),
         }
     }
@@ -185,6 +189,7 @@ mod tests {
             expires_at: created_at + 10,
             sessions: BTreeSet::new(),
             folder: String::new(),
+            room: None,
         }
     }
 

@@ -67,13 +67,19 @@ impl Scope {
     }
 
     /// Returns the scope of a run with these agents. In the workspace of a task or of its review,
-    /// the run has that task and its repository.
+    /// the run has that task and its repository. It also has the `room` in which it answers.
     ///
     /// # Errors
     /// A fault if the state cannot be read.
-    pub fn of_run(state: &dyn Read, agents: BTreeSet<String>, folder: &str) -> Result<Self, Fault> {
+    pub fn of_run(
+        state: &dyn Read,
+        agents: BTreeSet<String>,
+        folder: &str,
+        room: Option<&str>,
+    ) -> Result<Self, Fault> {
         let task = conversations::folder_subject(folder);
-        let mut scope = Self { agents, task, ..Self::default() };
+        let rooms = Vec::from_iter(room.map(String::from));
+        let mut scope = Self { agents, task, rooms, ..Self::default() };
         if let Some(id) = task
             && let Some(work) = tasks::task(state, id)?.and_then(|task| task.workflow)
             && let Some(repo) = work.repository(state)?

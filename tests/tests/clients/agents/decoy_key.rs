@@ -64,6 +64,10 @@ async fn reads_only_its_folder(program: Program) {
     let earlier = model.requests().len();
     let entries = fs::read_dir(&shop).unwrap().count();
 
+    for name in [".claude/CLAUDE.md", ".codex/AGENTS.md"] {
+        write_file(&home.path().join(name), OWN_PROMPT);
+    }
+
     // A read-only run leaves not even a mount point behind.
     let allow = ["access", "allow", "sofa", "read,send", "--folder", shop.to_str().unwrap()];
     let _ended = desk.nexus(&allow).await.success();

@@ -111,7 +111,7 @@ async fn each_mention_asks_and_says_that_the_profile_can_edit() {
     let lap = &team.machines[LAP];
     desk.nexus(&["chat", "@critic fix the cart"]).await;
     let input = requests(lap, 1).await[0]["input"].clone();
-    assert_has(&text(&input["effect"]), "and edit those in");
+    assert_has(&text(&input["effect"]), "read and edit the files in /");
     assert_eq!(input["message"], "@critic fix the cart");
     answer(lap, "yes").await;
     wait_for_output(desk, &["chat"], "Done in acceptEdits.").await;

@@ -33,6 +33,9 @@ const WRITING: [&str; 4] = ["Write", "Edit", "MultiEdit", "NotebookEdit"];
 /// The user's instructions and their scripts, which commands may read.
 const INSTRUCTIONS: [&str; 7] =
     ["CLAUDE.md", "agents", "commands", "hooks", "plugins", "rules", "skills"];
+/// The user's settings that add instructions, hooks or plugins.
+const PERSONAL_KEYS: [&str; 5] =
+    ["agent", "extraKnownMarketplaces", "hooks", "outputStyle", "statusLine"];
 /// Folders that have data of the user's other sessions.
 const SESSION_DATA: [&str; 3] = ["projects", "session-env", "shell-snapshots"];
 /// The project settings that apply. Others can start a script of the workspace beside the login.
@@ -64,7 +67,7 @@ pub(super) fn needs(sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
         on_host: sessions_of(&sandbox.host_folder),
         inside: sessions_of(&sandbox.folder),
     };
-    Ok(SandboxNeeds {
+    let mut needs = SandboxNeeds {
         variables: variables().into(),
         command_variables,
         inherited: &[
@@ -92,7 +95,33 @@ pub(super) fn needs(sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
         kept: vec![sessions],
         overlay: can_overlay(sandbox).then_some(SETTINGS),
         ..SandboxNeeds::default()
-    })
+    };
+    if sandbox.is_for_other_person {
+        withhold_personal_files(sandbox, &mut needs);
+    }
+    Ok(needs)
+}
+
+/// Keeps the owner's instructions, skills, hooks and plugins from another person's run.
+fn withhold_personal_files(sandbox: &TaskSandbox, needs: &mut SandboxNeeds) {
+    let imported = configured_files::imported(sandbox);
+    needs.read_only.retain(|path| !imported.contains(path));
+    needs.withhold(&sandbox.agent_home, &[&INSTRUCTIONS[..], &["output-styles"][..]].concat());
+
+    // The other settings have the login, the model and the owner's deny rules.
+    let file = sandbox.agent_home.join("settings.json");
+    if !file.is_file() {
+        return;
+    }
+    let mut settings = read_json(&file);
+    if let Some(fields) = settings.as_object_mut() {
+        fields.retain(|key, _| !PERSONAL_KEYS.contains(&key.as_str()));
+    }
+    if let Some(Value::Object(plugins)) = settings.get_mut("enabledPlugins") {
+        plugins.retain(|name, _| name.starts_with("nexus@"));
+    }
+    needs.rewritten.retain(|(path, _)| *path != file);
+    needs.rewritten.push((file, settings.to_string()));
 }
 
 fn variables() -> [(&'static str, String); 3] {
@@ -138,6 +167,7 @@ pub(super) fn arguments(sandbox: &TaskSandbox) -> Vec<OsString> {
     deny.extend(path_rules("Edit", &sandbox.agent_home));
     deny.extend(["LSP", "EnterPlanMode", "EnterWorktree"].map(str::to_owned));
     deny.extend(sandbox.hosts.is_empty().then(|| "WebFetch".to_owned()));
+    deny.extend(sandbox.is_offline.then(|| "WebSearch".to_owned()));
     let mut of_folder: Vec<String> = Vec::new();
     if let Some(project) = &sandbox.instructions {
         // Nobody is asked in a sandbox.
@@ -174,6 +204,7 @@ pub(super) fn refusal(sandbox: &TaskSandbox, event: &Value) -> Option<&'static s
     let has = |field: &str| event.pointer(&format!("/tool_input/{field}")).is_some();
     match tool {
         "AskUserQuestion" => Some(UNATTENDED),
+        "WebSearch" if sandbox.is_offline => Some("this run has no network: continue without it"),
         "WebFetch" if may_fetch(sandbox, text_at(event, "/tool_input/url")) => None,
         "WebFetch" => Some("this tool reads only hosts that the owner has named: try curl"),
         "Agent" | "Task" if has("isolation") => Some("start the subagent without isolation"),
@@ -373,5 +404,39 @@ mod tests {
             |tool: &str| refusal(&TaskSandbox::default(), &json!({"tool_name": tool})).is_some();
         assert!(is_refused("WebFetch") && is_refused("NextYearsTool"));
         assert!(!is_refused("Bash") && !is_refused("mcp__n2n-nexus__send"));
+    }
+
+    #[test]
+    fn offline_run_does_not_search_the_web() {
+        let search = json!({"tool_name": "WebSearch"});
+        let offline = TaskSandbox { is_offline: true, ..TaskSandbox::default() };
+        assert!(refusal(&offline, &search).is_some());
+        assert!(refusal(&TaskSandbox::default(), &search).is_none());
+    }
+
+    #[test]
+    fn another_persons_run_gets_only_the_plugin_of_nexus() {
+        let home = tempfile::tempdir().unwrap();
+        let own = |name: &str| home.path().join(name);
+        for name in ["skills/nexus", "skills/diary", "plugins"] {
+            fs::create_dir_all(own(name)).unwrap();
+        }
+        let settings = json!({"model": "m", "hooks": {"Stop": []}});
+        fs::write(own("settings.json"), settings.to_string()).unwrap();
+        fs::write(own("CLAUDE.md"), "private").unwrap();
+        let mut sandbox = TaskSandbox {
+            agent_home: home.path().to_owned(),
+            project: own("project"),
+            ..TaskSandbox::default()
+        };
+        assert!(needs(&sandbox).unwrap().shared.contains(&own("CLAUDE.md")));
+
+        sandbox.is_for_other_person = true;
+        let found = needs(&sandbox).unwrap();
+        assert_eq!(found.shared, [own("skills/nexus")]);
+        assert_eq!(found.hidden, [own("plugins"), own("skills")]);
+        assert!(found.writable.is_empty());
+        let settings = (own("settings.json"), json!({"model": "m"}).to_string());
+        assert_eq!(found.rewritten, [(own("CLAUDE.md"), String::new()), settings]);
     }
 }

@@ -4,8 +4,8 @@
 //! among the task's commands. The folder stays untrusted, because the agent can change its
 //! settings, so the instructions and subagents come from the target branch.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use nexus_contract::approvals::QUESTION_TOOL;
 use serde_json::{Map, Value, json};
@@ -16,6 +16,7 @@ use super::profile;
 use crate::driver::events::text_at;
 use crate::driver::task_sandbox::{ENV_MCP_TOKEN, SERVICE_PORT, WORKSPACE_LINK};
 use crate::driver::{ApprovalRequest, Decision, Event, SandboxNeeds, TaskSandbox, UNATTENDED};
+use crate::install::{hooks, toml_edit};
 use crate::sessions::files::within;
 
 /// The error for a Codex whose environments work differently.
@@ -33,9 +34,21 @@ const ENVIRONMENT: &str = "task";
 /// The name of the MCP server of nexus. The installed one needs the local environment, and an
 /// override cannot change its transport.
 const OWN_SERVER: &str = "n2n_nexus";
+/// The user's instructions, in Codex's folder.
+const PERSONAL_FILES: [&str; 7] =
+    ["AGENTS.md", "AGENTS.override.md", "agents", "memories", "plugins", "prompts", "skills"];
+/// The user's settings that add instructions or start a program.
+const PERSONAL_KEYS: [&str; 6] = [
+    "agents",
+    "developer_instructions",
+    "instructions",
+    "model_instructions_file",
+    "notify",
+    "skills",
+];
 
 /// Returns the additions to the sandboxes.
-pub(super) fn needs(sandbox: &TaskSandbox) -> SandboxNeeds {
+pub(super) fn needs(sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
     let own = |name: &str| sandbox.agent_home.join(name);
     let program = native_binary(&sandbox.program).unwrap_or_else(|| sandbox.program.clone());
     let options = format!(
@@ -45,7 +58,7 @@ pub(super) fn needs(sandbox: &TaskSandbox) -> SandboxNeeds {
     );
     let options = options.split(' ').map(str::to_owned);
     let settings = ["config.toml", "hooks.json", "AGENTS.md", "agents", "rules"];
-    SandboxNeeds {
+    let mut needs = SandboxNeeds {
         service: std::iter::once(program.display().to_string()).chain(options).collect(),
         // A resumed thread would otherwise regain the local environment.
         variables: vec![("CODEX_EXEC_SERVER_URL", "none".to_owned())],
@@ -53,6 +66,51 @@ pub(super) fn needs(sandbox: &TaskSandbox) -> SandboxNeeds {
         logins: vec![own("auth.json")],
         shared: vec![own("skills"), sandbox.user_home.join(".agents/skills")],
         ..SandboxNeeds::default()
+    };
+    if sandbox.is_for_other_person {
+        needs.withhold(&sandbox.agent_home, &PERSONAL_FILES);
+        if let Ok(text) = fs::read_to_string(own("config.toml")) {
+            let why = "cannot remove the owner's instructions from Codex's config.toml: check \
+                       its syntax";
+            let kept = without_personal_settings(&text).ok_or_else(|| io::Error::other(why))?;
+            needs.rewritten.push((own("config.toml"), kept));
+        }
+        if own("hooks.json").is_file() {
+            let mut all = crate::login::read_json(&own("hooks.json")).unwrap_or_else(|| json!({}));
+            disable_personal_hooks(&mut all);
+            needs.rewritten.push((own("hooks.json"), all.to_string()));
+        }
+    }
+    Ok(needs)
+}
+
+/// Returns `config.toml` without the user's instructions and hooks; `None` if it is invalid.
+fn without_personal_settings(text: &str) -> Option<String> {
+    let text = text.trim_start_matches('\u{feff}');
+    let root = toml_edit::parse(text).ok()?;
+    let events = toml_edit::value(&root, &["hooks"]).and_then(|it| it.as_table());
+    let events =
+        events.into_iter().flat_map(|table| table.keys()).map(|it| it.get_ref().to_string());
+    let mut kept = text.to_owned();
+    // The state records which hooks the user trusts.
+    for event in events.filter(|event| event != "state") {
+        kept = toml_edit::without(&kept, &["hooks", event.as_str()]).ok()?;
+    }
+    for key in PERSONAL_KEYS {
+        kept = toml_edit::without(&kept, &[key]).ok()?;
+    }
+    Some(kept)
+}
+
+/// Replaces each hook that is not from nexus. Codex trusts a hook by its position, so none moves.
+fn disable_personal_hooks(file: &mut Value) {
+    let events = file.get_mut("hooks").and_then(Value::as_object_mut);
+    let groups = events.into_iter().flat_map(|it| it.values_mut()).filter_map(Value::as_array_mut);
+    let lists = groups.flatten().filter_map(|group| group.get_mut("hooks")?.as_array_mut());
+    for hook in lists.flatten() {
+        if !hooks::is_of_nexus(hook) {
+            *hook = json!({"type": "command", "command": "true"});
+        }
     }
 }
 
@@ -127,7 +185,7 @@ pub(super) fn thread(sandbox: &TaskSandbox, current: &Value) -> Value {
     let project = read("AGENTS.override.md").or_else(|| read("AGENTS.md"));
     let project = project.map(|text| format!("\n\n# The project's AGENTS.md\n\n{text}"));
     let own = text_at(current, "/config/developer_instructions");
-    json!({
+    let mut thread = json!({
         // With "never", Codex refuses commands such as `rm -rf build` by itself.
         "sandbox": "danger-full-access", "approvalPolicy": "on-request",
         "approvalsReviewer": "user",
@@ -141,7 +199,11 @@ pub(super) fn thread(sandbox: &TaskSandbox, current: &Value) -> Value {
             // The profile of a login shell would replace the task's PATH.
             "allow_login_shell": false,
         },
-    })
+    });
+    if let Some(Value::Object(config)) = thread.get_mut("config").filter(|_| sandbox.is_offline) {
+        config.insert("web_search".to_owned(), json!("disabled"));
+    }
+    thread
 }
 
 fn mcp_servers(sandbox: &TaskSandbox, current: &Value) -> Map<String, Value> {
@@ -195,4 +257,33 @@ pub(super) fn answer(
         (None, Decision::Allow(request.input.clone()))
     };
     reason.into_iter().chain(approvals.answer(&request.id, &decision))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_persons_run_gets_no_personal_instructions_hooks_or_search() {
+        let home = tempfile::tempdir().unwrap();
+        let handlers = json!([{"command": "private.sh"}, {"command": "nexus hook codex"}]);
+        for (name, text) in [
+            ("AGENTS.md", "private"),
+            ("config.toml", "developer_instructions = 'private'\nmodel = 'kept'\n"),
+            ("hooks.json", &*json!({"hooks": {"Stop": [{"hooks": handlers}]}}).to_string()),
+        ] {
+            fs::write(home.path().join(name), text).unwrap();
+        }
+        let own = TaskSandbox { agent_home: home.path().to_owned(), ..TaskSandbox::default() };
+        assert!(needs(&own).unwrap().rewritten.is_empty());
+        assert!(thread(&own, &json!({})).pointer("/config/web_search").is_none());
+
+        let other = TaskSandbox { is_for_other_person: true, is_offline: true, ..own };
+        let found = needs(&other).unwrap();
+        assert!(found.shared.is_empty() && found.rewritten.len() == 3);
+        let texts = String::from_iter(found.rewritten.into_iter().map(|(_, text)| text));
+        assert!(!texts.contains("private"), "{texts}");
+        assert!(texts.contains("kept") && texts.contains("nexus hook codex"), "{texts}");
+        assert_eq!(thread(&other, &json!({}))["config"]["web_search"], "disabled");
+    }
 }
