@@ -169,3 +169,15 @@ async fn run_reads_only_the_room_or_meeting_in_which_it_answers() {
         assert_refused(refused, "conflict", CANNOT);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn token_sees_no_folder_of_an_unrelated_agent() {
+    let node = Node::bootstrap("desk").await;
+    nexus_tests::api::hooks::start(&node, "ada").await;
+    let seen = call(&node, &pia(), "peers", json!({})).await;
+    assert!(seen["peers"].to_string().contains("/src/app"), "{seen}");
+
+    let seen = call(&client(&node, "ci").await, &codex("s"), "peers", json!({})).await;
+    let peers = seen["peers"].to_string();
+    assert!(peers.contains(":ada") && !peers.contains("/src/app"), "{peers}");
+}

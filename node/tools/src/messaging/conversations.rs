@@ -128,7 +128,11 @@ async fn list_peers(
     let (mut all, own_row, mut machines, since) = fresh.value;
     if is_stale {
         machines.mark_down(&context.cluster.local_status().members);
+        let known = all.len();
         add_unreported(context, &mut all);
+        if call.scope.is_some() {
+            all.iter_mut().skip(known).for_each(|(_, row)| row.cwd.clear());
+        }
     }
 
     let mut list = PeerList::new(all.len());

@@ -167,17 +167,24 @@ impl Scope {
         Ok(!self.sees_room(state, &vote.motion.room)?)
     }
 
-    /// Clears the title and note of an agent that works on a hidden task, since they describe it.
+    /// Clears the folder of an agent that is neither the token's, nor works in one of its tasks or
+    /// repositories. In a hidden task it also clears the title and note, since they describe it.
     ///
     /// # Errors
     /// A fault if the state cannot be read.
     pub fn redact_agent(&self, state: &dyn Read, agent: &mut CallerRow) -> Result<(), Fault> {
-        if let Some(task) = conversations::folder_subject(&agent.cwd)
-            && self.hides_task(state, task)?
-        {
-            agent.title.clear();
-            agent.own_title = None;
-            agent.note.clear();
+        let is_related = match conversations::folder_subject(&agent.cwd) {
+            Some(task) if self.hides_task(state, task)? => {
+                agent.title.clear();
+                agent.own_title = None;
+                agent.note.clear();
+                false
+            }
+            Some(_) => true,
+            None => self.repository_at(&agent.cwd).is_some(),
+        };
+        if !is_related && !self.has_agent(&agent.id) {
+            agent.cwd.clear();
         }
         Ok(())
     }
