@@ -1,7 +1,7 @@
 //! Webhooks: their URLs, and the requests of each format.
 //!
-//! A URL is a secret, so no error repeats more of it than its host. A response could repeat it too,
-//! so only its status and `Retry-After` are read.
+//! A URL is a secret, and every machine reads the last error, so no error repeats any part of it. A
+//! response could repeat it too, so only its status and `Retry-After` are read.
 
 use std::time::Duration;
 
@@ -18,6 +18,9 @@ use serde_json::json;
 
 use crate::attempt::{Failure, TIMEOUT};
 use crate::notice::{Notice, encode_path};
+
+/// The error for settings from which no HTTP client can be built.
+const NO_CLIENT: &str = "cannot send: check the node's proxy and certificate settings";
 
 /// Parses the URL in a field of a request.
 pub(crate) fn parse_url(field: &str, text: &str) -> Result<Url, ApiError> {
@@ -72,17 +75,33 @@ pub(crate) async fn send(jobs: &Jobs, webhook: &Webhook, notice: &Notice) -> Res
         // Building a client reads the system's certificates.
         let client = jobs.blocking("webhook client", move || outbound_client(&url)).await;
         let client = client.map_err(|error| Failure::transient(&error.to_string()))?;
-        let client = client.map_err(|error| Failure::permanent(&error))?;
+        let client = client.map_err(|_may_name_host| Failure::permanent(NO_CLIENT))?;
         match request(&client, webhook, notice).send().await {
             Ok(response) => check_status(response.status()).map_err(|failure| Failure {
                 retry_after: retry_after(response.headers()).unwrap_or_default(),
                 ..failure
             }),
-            Err(error) => Err(Failure::transient(&nexus_rt::error_chain(&error.without_url()))),
+            Err(error) => {
+                Err(Failure::transient(cause_of(&nexus_rt::error_chain(&error.without_url()))))
+            }
         }
     };
     let result = tokio::time::timeout(TIMEOUT, Box::pin(attempt)).await;
     result.unwrap_or_else(|_elapsed| Err(Failure::timed_out()))
+}
+
+/// Returns a fixed text for the error of a request, whose causes can name the host or its address.
+fn cause_of(error: &str) -> &'static str {
+    let error = error.to_lowercase();
+    if error.contains("certificate") {
+        "the receiver's certificate is not valid"
+    } else if error.contains("dns") {
+        "the receiver's name was not found"
+    } else if error.contains("refused") {
+        "the receiver refused the connection"
+    } else {
+        "the connection to the receiver failed"
+    }
 }
 
 /// Reads `Retry-After`: a number of seconds, or a date by the receiver's own clock.
@@ -179,6 +198,18 @@ mod tests {
             headers.insert("date", "Wed, 21 Oct 2015 07:28:00 GMT".parse().unwrap());
             headers.insert("retry-after", value.parse().unwrap());
             assert_eq!(retry_after(&headers), seconds.map(Duration::from_secs), "{value}");
+        }
+    }
+
+    #[test]
+    fn error_of_a_request_names_no_host() {
+        for (error, word) in [
+            ("invalid peer certificate: not valid for name \"walrus.example\"", "certificate"),
+            ("dns error: no address for walrus.example", "not found"),
+            ("tcp connect error: walrus.example: Connection refused", "refused"),
+            ("tunnel to walrus.example has ended", "failed"),
+        ] {
+            assert!(cause_of(error).contains(word) && !cause_of(error).contains("walrus"));
         }
     }
 
