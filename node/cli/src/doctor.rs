@@ -3,6 +3,7 @@
 mod clients;
 mod clocks;
 mod logins;
+mod old_states;
 mod repos;
 
 use std::path::PathBuf;
@@ -77,6 +78,7 @@ pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
         let severity = Severity::Warning;
         found.extend(risk.map(|text| Finding { severity, text, fix: None, kind: None }));
     }
+    found.extend(old_states::check(&node.source().data));
     let quick = nexus_rt::QUICK_BUILD_NOTICE;
     found.extend(quick.map(|notice| Finding::good(format!("this is the {notice}"))));
     let running = std::env::current_exe()
