@@ -48,6 +48,12 @@ pub(super) fn form() -> Markup {
                 p.muted.small { (strings::about_mine()) }
                 label.check { input type="radio" name="owner" value="other"; (strings::not_mine()) }
                 p.muted.small { (strings::about_not_mine()) }
+                ol.muted.small {
+                    li { (strings::rule_identity()) }
+                    li { (strings::rule_privacy()) }
+                    li { (strings::rule_consent()) }
+                    li { (strings::rule_grants()) }
+                }
             }
             div.actions.end {
                 button.primary name="do" value="invite" { (strings::create_invite()) }

@@ -93,11 +93,22 @@ catalogue! {
         "创建邀请后，在新机器上运行邀请中的命令。新机器将获得全部共享数据的副本。";
     whose_machine = "Whose machine is it?", "这是谁的机器？";
     mine = "Mine", "我的";
-    about_mine = "It and your other machines can use each other's agents, and so run any command \
-        as you.",
-        "它与你的其他机器可以互相使用智能体，因此能以你的身份运行任何命令。";
+    about_mine = "It acts as you, and can read your direct messages and webhooks. It and your \
+        other machines can use each other's agents, and so run any command as you.",
+        "它以你的身份操作，并能读取你的私信和 Webhook。\
+        它与你的其他机器可以互相使用智能体，因此能以你的身份运行任何命令。";
     not_mine = "A colleague's", "同事的";
-    about_not_mine = "It gets no access to your agents.", "它无法访问你的智能体。";
+    about_not_mine = "It gets no access to your agents. Between you and its owner, \
+        these rules apply:",
+        "它无法访问你的智能体。你与其所有者之间适用以下规则：";
+    rule_identity = "You act only from your own machines.", "只有你自己的机器能以你的身份操作。";
+    rule_privacy = "Your direct messages and webhooks can be read only on the machines of the \
+        people concerned; rooms, meetings, tasks and documents are shared.",
+        "你的私信和 Webhook 只能在当事人的机器上读取；房间、会议、任务和文档是共享的。";
+    rule_consent = "Another person's work needs your yes before it spends your tokens or lands in \
+        your repository.",
+        "他人的工作需要先经你同意，才能消耗你的 token 或合入你的仓库。";
+    rule_grants = "A grant reaches only what it names.", "授权只涵盖其指明的范围。";
     create_invite = "Create an invite", "创建邀请";
     temporary = "Temporary", "临时";
     reusable = "Reusable", "可重复使用";
