@@ -212,8 +212,8 @@ fn show_reusable(made: &NewInvite, reusable: ReusableView, out: &mut Out) {
     };
     out.note(&format!(
         "This invite code lets {machines} join until {}. Each gets a copy of the cluster's data, \
-         and its tasks run on your machines without asking, so keep the code as secret as a \
-         password. A machine is removed after {} offline.",
+         and your machines run the code that it writes for tasks, so keep the invite as secret as \
+         a password. A machine is removed after {} offline.",
         local_text(&made.expires_at),
         duration_text(reusable.remove_after_seconds)
     ));
