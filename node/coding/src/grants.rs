@@ -143,7 +143,7 @@ impl Grants {
             return Ok(Vec::new());
         }
         let theirs = members.into_iter().filter(|it| {
-            let inviter = it.invited_by.filter(|_| it.temporary.is_some());
+            let inviter = if it.temporary.is_some() { it.invited_by } else { None };
             it.id != cluster.node() && owned.contains(&inviter.unwrap_or(it.id))
         });
         Ok(theirs.map(|it| it.name).collect())
@@ -214,7 +214,7 @@ impl Grants {
             return Err(ApiError::invalid(text).with_field("seconds"));
         }
         let mut in_force = self.control.active_grants().map_err(errors::read_failed)?;
-        let in_force = in_force.remove(&who).filter(|_| !terms.rights.is_empty());
+        let in_force = if terms.rights.is_empty() { None } else { in_force.remove(&who) };
         let (terms, deadline) = match in_force {
             Some((old, deadline)) => (limits::inherit(terms, &old, request.who.trim())?, deadline),
             None => (terms, None),

@@ -75,7 +75,7 @@ pub async fn trust(context: &Context, by: &str, name: Option<&str>) -> Result<()
     let (machines, members) = read.await?.value;
     if let Some(name) = name.filter(|name| machines.find(name).is_err()) {
         let name = name.to_lowercase();
-        let person = format!("{PERSON}{}", name.strip_prefix(PERSON).unwrap_or(&name));
+        let person = format!("{PERSON}{}", name.caller_kind().person().unwrap_or(&name));
         if members.iter().any(|it| it.owner.as_ref() == Some(&person)) {
             return propose(context, ConsentCommand::TrustPerson { person, by }).await;
         }

@@ -1,6 +1,6 @@
 //! One start of a sandbox: its private folder, and the plan for its supervisor.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::fd::AsRawFd as _;
@@ -66,7 +66,7 @@ impl Instance {
         let named = settings.registries().into_iter().chain(sandbox.rules.hosts.iter().cloned());
         let is_offline = sandbox.is_offline();
         // A named host on the loopback is forwarded without the proxy.
-        let named = named.filter(|_| !is_offline).collect();
+        let named = if is_offline { BTreeSet::new() } else { named.collect() };
         let hosts = Hosts { named, upstream: upstream_proxy(), is_offline };
         let needs = agent.map(|agent| agent.needs);
         let variables = settings.environment(sandbox);
@@ -77,9 +77,9 @@ impl Instance {
         of_project.extend(sandbox.additions.variables.clone().into_iter().filter(unpassed));
         // No run can replace an entry of the home.
         let is_pinned = sandbox.user_folder.as_ref().is_some_and(|it| !it.is_home);
-        let pins = sandbox.mounts.iter().filter(|_| is_pinned).map(Pin::of);
+        let pinned = if is_pinned { sandbox.mounts.as_slice() } else { &[] };
         let inside = Inside {
-            pins: pins.collect::<io::Result<_>>()?,
+            pins: pinned.iter().map(Pin::of).collect::<io::Result<_>>()?,
             services: sandbox.additions.services.clone(),
             folder: sandbox.workspace.as_ref().map_or("/".into(), |it| it.path.clone()),
             is_watched: sandbox.watch_log.is_some(),

@@ -200,7 +200,9 @@ pub(super) fn thread(sandbox: &TaskSandbox, current: &Value) -> Value {
             "allow_login_shell": false,
         },
     });
-    if let Some(Value::Object(config)) = thread.get_mut("config").filter(|_| sandbox.is_offline) {
+    if sandbox.is_offline
+        && let Some(Value::Object(config)) = thread.get_mut("config")
+    {
         config.insert("web_search".to_owned(), json!("disabled"));
     }
     thread

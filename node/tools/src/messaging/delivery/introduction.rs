@@ -83,12 +83,15 @@ pub(super) fn text(
     }
 
     // Lessons come from tasks, and the client of a token can claim any folder.
-    let principles = match scope.filter(|_| token_of(own.id).is_some()) {
-        Some(scope) => match scope.repository_at(own.cwd) {
+    let principles = if let Some(scope) = scope
+        && token_of(own.id).is_some()
+    {
+        match scope.repository_at(own.cwd) {
             Some(name) => principles::of_folder(view, &format!("/{name}"))?,
             None => Vec::new(),
-        },
-        None => principles::of_folder(view, own.cwd)?,
+        }
+    } else {
+        principles::of_folder(view, own.cwd)?
     };
     if !own.is_known && !principles.is_empty() {
         lines.push("Lessons from this project's finished tasks:".to_owned());
