@@ -48,7 +48,10 @@ pub(crate) async fn request(
         Ok((name, membership::missing_confirmations(view, member.id)?))
     });
     let (machine, missing) = read.map_err(errors::read_failed)?;
-    let Some(machine) = machine.filter(|_| !missing.is_empty()) else { return Ok(None) };
+    let Some(machine) = machine else { return Ok(None) };
+    if missing.is_empty() {
+        return Ok(None);
+    }
 
     let names: Vec<&str> = missing.iter().filter_map(|id| id.caller_kind().person()).collect();
     Ok(Some(format!(
