@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use nexus_contract::outbox::QueuedAction;
 use nexus_domain::command::{Role, Status};
-use nexus_domain::{MemoryStore, cluster, conversations};
+use nexus_domain::{MemoryStore, Read as _, cluster, conversations};
 use nexus_node::InMemoryNode;
 use nexus_raft::Cluster;
 use nexus_tests::api::{self, Endpoint};
@@ -222,7 +222,7 @@ pub(crate) async fn converge(nodes: &[&Node], limit: Duration) -> String {
 }
 
 /// Waits until each node's state has the newest version, all members with their addresses and
-/// owners, and this many voters and signers.
+/// owners, and this many voters and signers, and until each node has its owner's key.
 async fn wait_until_settled(nodes: &[&Node], voter_count: usize) {
     for node in nodes {
         wait::until(&format!("a settled cluster on {}", node.name()), TIMEOUT, async || {
@@ -240,4 +240,26 @@ async fn wait_until_settled(nodes: &[&Node], voter_count: usize) {
         })
         .await;
     }
+
+    // A key is passed on through the log, and a node that is cut off before that cannot send.
+    for node in nodes {
+        wait::until(&format!("the keys on {}", node.name()), TIMEOUT, async || {
+            has_keys(node).then_some(()).ok_or("a key is missing")
+        })
+        .await;
+    }
+}
+
+/// Returns whether a node knows a key of every member's owner, and has the secret of its own.
+fn has_keys(node: &Node) -> bool {
+    let found = node.cluster().read_local(|view| {
+        for member in cluster::members(view)? {
+            if !cluster::keys::has_copy(view, member.id)? {
+                return Ok(false);
+            }
+        }
+        let owner = cluster::owner_of(view, node.cluster().node())?.unwrap_or_default();
+        Ok(cluster::keys::current_key(view, &owner)?.is_some_and(|key| view.has_secret(&key)))
+    });
+    found.unwrap()
 }

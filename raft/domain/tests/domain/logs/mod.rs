@@ -18,6 +18,7 @@ pub(crate) mod keys;
 pub(crate) mod meetings;
 mod merges;
 pub(crate) mod moderation;
+mod names;
 pub(crate) mod nodes;
 pub(crate) mod notifications;
 pub(crate) mod outcomes;
@@ -88,5 +89,6 @@ pub(crate) fn all() -> Vec<(&'static str, Vec<Entry>)> {
         ("peers", peers::log()),
         ("pausing", pausing::log()),
         ("merges", merges::log()),
+        ("names", names::log()),
     ]
 }

@@ -21,7 +21,7 @@ pub(crate) fn number(command: &NotificationCommand) -> usize {
         NotificationCommand::Record { .. } => 4,
         // State version 17, far above the numbers of other families.
         NotificationCommand::Visit { .. } => 4_700,
-        NotificationCommand::Seal { .. } => 4_796,
+        NotificationCommand::Seal { .. } => 8_000,
     }
 }
 
