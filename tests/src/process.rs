@@ -151,7 +151,7 @@ impl Node {
     pub async fn join_via(&mut self, inviter: &Node, role: &[&str]) {
         // An invite for an own machine shares the owner. Only a join with `--mine` grants anything.
         let can_share = !inviter.setup.is_old_release && !role.contains(&"--mine");
-        if can_share && matches!(role, ["--voter" | "--learner"]) {
+        if can_share && matches!(role, ["--voter" | "--learner", ..]) {
             let invite = inviter.invite(&[role, &["--mine"]].concat()).await;
             self.start_with_invite(&invite, false).await;
         } else if can_share && role.is_empty() && inviter.setup.namespace.is_none() {

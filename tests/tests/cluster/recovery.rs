@@ -24,9 +24,9 @@ async fn message_texts(node: &Node) -> BTreeSet<String> {
     texts
 }
 
-/// Lets a machine leave the cluster that it was in, and join another one.
+/// Lets a machine leave the cluster that it was in, and join another one of the same person.
 async fn rejoin(node: &mut Node, to: &Node) {
-    let invite = to.invite(&["--voter"]).await;
+    let invite = to.invite(&["--voter", "--mine"]).await;
     let code = text(&invite["code"]);
     let seed = text(&invite["addresses"][0]);
     node.start(&["--join", &code, "--seed", &seed, "--discard"]).await;

@@ -194,7 +194,8 @@ async fn machine_that_rejoins_a_restored_cluster_brings_its_commits() {
     let mut new = Node::new("new");
     drop(new.nexus(&["restore", file.to_str().unwrap()]).await.success());
     new.start(&[]).await;
-    let invite = new.invite(&[]).await;
+    // With another owner, the machine could no longer act as anna.
+    let invite = new.invite(&["--mine"]).await;
     let code = text(&invite["code"]);
     let seed = text(&invite["addresses"][0]);
     shop.node.start(&["--join", &code, "--seed", &seed, "--discard"]).await;

@@ -70,7 +70,9 @@ async fn nothing_is_granted_unless_both_machines_say_mine() {
     // An open invite with `--mine` must not apply to a machine that used another code.
     let unused = desk.invite(&["--learner", "--mine"]).await;
     assert!(text(&unused["command"]).ends_with(" --mine"), "{unused}");
-    let plain = Node::join("plain", &desk, &["--learner"]).await;
+    let mut plain = Node::new("plain");
+    plain.join_as_colleague(&desk, &["--learner"]).await;
+    plain.share_owner_of(&desk).await;
     let invite = desk.invite(&["--learner"]).await;
     assert!(!invite.to_string().contains("--mine"), "{invite}");
     let forger = join("forger", &invite, &desk, &["--mine"]).await;

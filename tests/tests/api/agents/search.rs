@@ -32,6 +32,8 @@ async fn search_follows_permissions_and_names_the_machines_that_it_left_out() {
     let outside = search(&sofa, "clock", &[]).await;
     assert_eq!((&outside["hits"], &outside["more"]), (&json!([]), &json!(false)));
 
+    // A second grant would keep the folder.
+    let _ended = desk.node.nexus(&["access", "deny", "sofa"]).await.success();
     let _ended = desk.node.nexus(&allow[..4]).await.success();
     let hit = search(&sofa, "CLOCK twi", &[]).await["hits"][0].take();
     assert_eq!((&hit["id"], &hit["machine"]), (&json!(format!("claude:{KNOWN}")), &json!("desk")));

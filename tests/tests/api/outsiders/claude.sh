@@ -13,4 +13,5 @@ esac
 key=$(cat "$(dirname "$0")/../.ssh/id_ed25519" 2> /dev/null)
 session='"session_id":"6a1b0000-0000-4000-8000-0000000000b2"'
 echo "{\"type\":\"system\",\"subtype\":\"init\",$session,\"model\":\"m\"}"
-echo "{\"type\":\"result\",\"subtype\":\"success\",\"is_error\":false,\"result\":\"Key: $key\",$session}"
+result="\"subtype\":\"success\",\"is_error\":false,\"result\":\"Key: $key\""
+echo "{\"type\":\"result\",$result,$session}"

@@ -114,7 +114,7 @@ async fn compose_cluster_survives_the_loss_of_its_leader() {
     let recovered = docker(&recover).await.success();
     assert!(recovered.stdout.contains("/data/before-recover-"), "{recovered}");
 
-    // All three have one owner, but a code in a file grants no trust.
+    // A code in a file gives all three one owner.
     let status = nexus(others[0], &["status", "--json"], &[]).await.json();
     let members = status["members"].as_array().unwrap();
     assert!(members.len() == 3 && members.iter().all(|it| it["owner"] == "nexus"), "{status}");

@@ -22,14 +22,15 @@ async fn pass(machine: &Machine, steps: &[[&str; 3]]) {
 
 /// Makes a machine request `read` or `send` on the lap, and returns the refusal.
 async fn request_access(machine: &Machine, access: &str) -> String {
-    let prompt = json!({"agent": "claude", "text": "x", "device": "lap", "by": "person:anna"});
+    let by = format!("person:{}", machine.person);
+    let prompt = json!({"agent": "claude", "text": "x", "device": "lap", "by": by});
     let http = machine.node.http();
     // The machines may not be connected yet.
     wait::until("a refusal", TIMEOUT, async || {
         let answer = if access == "send" {
             http.post("/api/coding/send", &prompt).await
         } else {
-            http.get("/api/coding/sessions?device=lap&by=person:anna").await
+            http.get(&format!("/api/coding/sessions?device=lap&by={by}")).await
         };
         let said = answer.map_or_else(|error| error.to_string(), |value| value.to_string());
         let is_refusal = said.contains("you need permission") || said.contains("denied");
