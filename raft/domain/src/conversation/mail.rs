@@ -440,7 +440,7 @@ pub fn waiting(state: &dyn Read, reader: &str, shown: u64, limit: usize) -> Resu
             let stored = tables::TEXTS.get(state, (reader, number))?;
             let text = stored.map(|text| text.show(state, &envelope)).transpose()?;
             let first_line = heading_of(text.as_deref().unwrap_or_default());
-            let text = text.filter(|_| envelope.is_short());
+            let text = if envelope.is_short() { text } else { None };
             waiting.headings.push(Heading { number, envelope, first_line, text });
         } else if waiting.wake {
             break;

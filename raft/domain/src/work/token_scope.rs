@@ -207,9 +207,8 @@ impl Scope {
     ) -> Result<bool, Fault> {
         match command {
             Command::Board(BoardCommand::Move { task, .. })
-            | Command::Task(TaskCommand::Update { task, .. } | TaskCommand::Cancel { task, .. }) => {
-                self.hides_task(state, *task)
-            }
+            | Command::Task(TaskCommand::Update { task, .. })
+            | Command::Task(TaskCommand::Cancel { task, .. }) => self.hides_task(state, *task),
             Command::Board(BoardCommand::Create(plan)) => {
                 let mut is_hidden = self.hides_meeting(state, plan.room.as_deref())?;
                 for needed in &plan.needs {

@@ -15,6 +15,7 @@ use nexus_ids::NodeId;
 
 use super::bodies::{self, Text, holders, sender_owner};
 use super::{Location, MailTotals, numbers};
+use crate::cluster::owners::has_machine;
 use crate::cluster::tables::TAKEOVERS;
 use crate::cluster::{self, keys};
 use crate::conversation::mail::tables::{self, MAIL_TOTALS, UNSEALED};
@@ -138,11 +139,6 @@ pub(super) fn is_for(state: &dyn Read, sealed: &Sealed, reader: &str) -> Result<
         return Ok(true);
     }
     Ok(holders(state, sealed)?.contains(&owner))
-}
-
-/// Returns whether a person owns a machine of the cluster.
-fn has_machine(state: &dyn Read, person: &str) -> Result<bool, Fault> {
-    Ok(cluster::members(state)?.iter().any(|member| member.owner.as_deref() == Some(person)))
 }
 
 /// Returns whether a message is not yet sealed for its reader, who therefore must not take it.
@@ -282,7 +278,7 @@ pub(super) fn reseal(
 
         let Location { owner, number } = case.location;
         // A forfeited message only leaves the index, so that its two holders keep it.
-        let kept = case.text.sealed.filter(|_| case.is_forfeited);
+        let kept = if case.is_forfeited { case.text.sealed } else { None };
         let text = Text { text: String::new(), sealed: kept.or_else(|| Some(sealed.clone())) };
         tables::TEXTS.put(context.state, (&owner, number), &text)?;
         let event = Event::Inbox { conversation: owner.clone() };

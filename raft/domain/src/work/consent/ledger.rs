@@ -145,7 +145,8 @@ impl Ledger {
     fn add(&mut self, context: &Context<'_>, node: NodeId, has_instructed: bool) {
         let has_room = self.sources.len() < SOURCES_MAX || self.sources.contains_key(&node);
         let source = self.sources.entry(if has_room { node } else { UNKNOWN }).or_default();
-        source.earlier_instructions = source.last_instructions().filter(|_| !has_instructed);
+        source.earlier_instructions =
+            if has_instructed { None } else { source.last_instructions() };
         source.index = context.index;
         source.has_instructed |= has_instructed;
         self.revision = (context.index, context.now.at);

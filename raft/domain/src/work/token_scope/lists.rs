@@ -14,7 +14,7 @@ use crate::conversation::meetings::tables::{
     MEETINGS, MEETINGS_ACTIVE, MEETINGS_IN_PHASE, MEETINGS_STARTED,
 };
 use crate::kernel::store::{Direction, Fault, KeyRange, Read, Rows};
-use crate::protocol::sealed::Sealed;
+use crate::protocol::sealed::{PublicKey, Sealed};
 use crate::work::endings::ENDINGS;
 use crate::work::tasks::tables::{REPO_TASKS, SCHEDULES, STAGES, TASKS, TASKS_BY_STATUS};
 
@@ -57,6 +57,10 @@ impl Read for Visible<'_> {
 
     fn unseal(&self, sealed: &Sealed) -> Option<String> {
         self.state.unseal(sealed)
+    }
+
+    fn has_secret(&self, key: &PublicKey) -> bool {
+        self.state.has_secret(key)
     }
 }
 

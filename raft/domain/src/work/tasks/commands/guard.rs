@@ -159,7 +159,7 @@ fn check_consent(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandErr
     let Some(source) = sources.missing_claim(&trust, machine, &update.by) else { return Ok(()) };
 
     let machine_name = cluster::display_name(state, source)?;
-    let name = trust.person_name(source).unwrap_or(&machine_name);
+    let name = trust.person_name(source).unwrap_or(machine_name);
     let why = format!(
         "it comes from {name}, so your user must agree first. To agree once, they assign it to you \
          with `nexus task reassign ID AGENT`, and answer in `nexus access consent`. To agree \
