@@ -141,6 +141,11 @@ fn names_of(state: &dyn Read, person: &str) -> Result<Vec<String>, Fault> {
     Ok(names)
 }
 
+/// Returns the removed machine of a person that joined last.
+pub(crate) fn removed_machine_of(state: &dyn Read, person: &str) -> Result<Option<NodeId>, Fault> {
+    Ok(removed_machines_of(state, person)?.pop().map(|(node, _)| node))
+}
+
 fn removed_machines_of(
     state: &dyn Read,
     person: &str,

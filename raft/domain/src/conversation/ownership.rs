@@ -88,6 +88,12 @@ pub(crate) fn withholds_name(state: &dyn Read, name: &str, id: &str) -> Result<b
     Ok(person != id && OWNER_NAMES.has(state, &person)?)
 }
 
+/// Returns whether the id of a person passes to the new holder of the name `person`: it is that
+/// name, an earlier one, or one that was used with `--as`.
+pub(crate) fn passes_with(state: &dyn Read, id: &str, person: &str) -> Result<bool, Fault> {
+    Ok(id == person || owner_of_caller(state, id)?.as_deref() == Some(person))
+}
+
 /// Returns the id of the person whom a name addresses.
 pub(crate) fn person_id(name: &str) -> String {
     format!("{PERSON}{}", name.to_ascii_lowercase())

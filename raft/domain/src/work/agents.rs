@@ -27,10 +27,10 @@ use crate::work::consent;
 pub(crate) use crate::work::agents::approvals::timer;
 pub use crate::work::agents::approvals::{Answer, Approval, approval, approvals, waiting};
 pub(crate) use crate::work::agents::approvals::{close_all, expire};
-pub(crate) use crate::work::agents::permissions::steering_grantees;
 pub use crate::work::agents::permissions::{
     Grant, access_levels, grants, level, level_at, permanent_grants,
 };
+pub(crate) use crate::work::agents::permissions::{forget_person, steering_grantees};
 pub(crate) use crate::work::agents::session_owners::follow_task;
 pub use crate::work::agents::session_owners::{SessionOwner, session_owner};
 pub(crate) use crate::work::agents::temporary::expire_grant;

@@ -42,7 +42,9 @@ pub(crate) use crate::work::consent::ledger::{
 pub use crate::work::consent::ledger::{Ledger, given_for_tasks};
 pub use crate::work::consent::requests::{Request, requests};
 pub use crate::work::consent::settings::{Pending, ProposedSettings, pending_settings};
-pub(crate) use crate::work::consent::settings::{on_add, schedule_settling, settle_some};
+pub(crate) use crate::work::consent::settings::{
+    on_add, retire_approver, schedule_settling, settle_some,
+};
 pub use crate::work::consent::shared_settings::SharedSettings;
 pub(crate) use crate::work::consent::trust::{
     Choices, Trust, inherit, inherited_by, may_administer, on_grant, record_departure,

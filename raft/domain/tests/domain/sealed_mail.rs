@@ -1,14 +1,18 @@
 //! Sealed direct messages: who may take them, and who seals them again.
 
+use nexus_domain::command::agents::{Grantee, Level};
 use nexus_domain::command::keys::{KeyCopy, KeyUpdate};
-use nexus_domain::command::{ClusterCommand, Command, MailCommand};
+use nexus_domain::command::repos::{Approver, RepoSettings};
+use nexus_domain::command::{AgentCommand, ClusterCommand, Command, MailCommand};
 use nexus_domain::limits::keys::COPY_BYTES;
 use nexus_domain::mail::resealing;
 use nexus_domain::sealed::{OVERHEAD_BYTES, PublicKey, Sealed};
-use nexus_domain::{Direction, Fault, KeyRange, Read, Reply, Rows, invariants, mail};
+use nexus_domain::{
+    Direction, Fault, KeyRange, Read, Reply, Rows, agents, invariants, mail, repos,
+};
 
 use crate::colleagues::was_told;
-use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners, Sender, WORKER};
+use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners, Sender, WORKER, configure};
 use crate::logs::ownership;
 use crate::logs::peers::{PEER, reseal, sealed, sealed_message, send, start};
 
@@ -136,4 +140,29 @@ fn taken_over_name_gets_no_earlier_message_and_is_announced() {
     assert_eq!(text(ANNAS_KEY), "Which fee?");
     assert_ne!(text(CARLS_KEY), "Which fee?");
     assert_all_sealed(&owners);
+}
+
+#[test]
+fn taken_over_name_loses_its_grants_and_its_place_among_approvers() {
+    let mut owners = start();
+    let approvers = Some(vec![Approver { person: BEN.1.into(), node: None }]);
+    owners.run(ANNA, configure(RepoSettings { approvers, ..RepoSettings::default() }));
+    for person in [BEN.1, "person:dora"] {
+        let allow =
+            AgentCommand::Allow { who: Grantee::Person(person.into()), level: Level::Steer };
+        owners.run(ANNA, Command::Agents(allow));
+    }
+
+    owners.run(ALPHA, Command::Cluster(ClusterCommand::RemoveLost { node: BETA.0 }));
+    let gamma = ownership::join(&mut owners, "gamma");
+    owners.run(gamma, ownership::claim("person:carl"));
+    owners.run(gamma, ownership::set_owner(gamma, BEN.1));
+    owners.run(ALPHA, ownership::set_owner(gamma, BEN.1));
+
+    let grants = agents::permanent_grants(&owners.store, ALPHA.0).unwrap();
+    assert!(!grants.contains_key(&Grantee::Person(BEN.1.into())));
+    assert!(grants.contains_key(&Grantee::Person("person:dora".into())));
+    let target = repos::all(&owners.store).unwrap().remove(0).target.unwrap();
+    let retired = Approver { person: BEN.1.into(), node: Some(BETA.0) };
+    assert_eq!(target.settings.approvers, Some(vec![retired]));
 }

@@ -24,7 +24,7 @@ use crate::kernel::store::{Fault, Read};
 use crate::protocol::limits::NAME_CHARS_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
-use crate::work::audit;
+use crate::work::{agents, audit, consent};
 
 /// Records a machine's first owner. An invited machine is another person even if the login names
 /// are equal, and so gets a free name. One that is older than owners, or has founded or restored
@@ -161,7 +161,7 @@ fn confirm(
 }
 
 /// Grants a request. If the name's owner has no machine, they could not agree. So everybody is
-/// told, and no earlier message is sealed for the new owner.
+/// told, and the new owner gets no earlier message, grant or place in a list of approvers.
 fn grant(context: &mut Context<'_>, member: Member, person: &str) -> Result<(), CommandError> {
     let name = short_name(person);
     let is_takeover = match owner_of_name(context.state, name)? {
@@ -174,6 +174,10 @@ fn grant(context: &mut Context<'_>, member: Member, person: &str) -> Result<(), 
 
     let last = mail::last_id(context.state)?;
     TAKEOVERS.put(context.state, person, &last)?;
+    // "Always" for the person has already ended, with the removal of their last machine.
+    agents::forget_person(context, person)?;
+    consent::retire_approver(context, person)?;
+
     let machine = member.name.clone();
     change(context, member, person)?;
 

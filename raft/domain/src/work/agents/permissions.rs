@@ -4,7 +4,7 @@
 //! Each machine has one row with access levels, and one with fine-grained permissions. The rows are
 //! short, and every check needs all of their entries.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -15,7 +15,7 @@ use nexus_ids::NodeId;
 use super::{check_person, is_person, temporary};
 use crate::cluster::tables::MEMBERS;
 use crate::cluster::{self, events};
-use crate::conversation::conversations;
+use crate::conversation::{conversations, ownership};
 use crate::kernel::clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read, Store};
@@ -190,8 +190,30 @@ pub(super) fn replace(
 
 /// Deletes the grants that a removed member gave and received.
 pub(super) fn forget(context: &mut Context<'_>, member: NodeId) -> Result<(), Fault> {
-    forget_in(context, &tables::ACCESS_LEVELS, member)?;
-    forget_in(context, &tables::FINE_GRAINED_GRANTS, member)
+    let ends = |machine: NodeId, who: &Grantee| machine == member || who.member() == Some(member);
+    forget_in(context, &tables::ACCESS_LEVELS, &ends)?;
+    forget_in(context, &tables::FINE_GRAINED_GRANTS, &ends)
+}
+
+/// Deletes all grants to a person whose name is about to be taken over.
+pub(crate) fn forget_person(context: &mut Context<'_>, person: &str) -> Result<(), Fault> {
+    let mut named = BTreeSet::new();
+    for member in cluster::members(context.state)? {
+        let permanent = permanent_grants(context.state, member.id)?.into_keys();
+        let expiring = temporary::temporary_grants(context.state, member.id)?.into_keys();
+        for who in permanent.chain(expiring) {
+            if let Grantee::Person(id) | Grantee::PersonAt(id, _) = &who
+                && ownership::passes_with(context.state, id, person)?
+            {
+                named.insert(who);
+            }
+        }
+    }
+
+    let ends = |_: NodeId, who: &Grantee| named.contains(who);
+    forget_in(context, &tables::ACCESS_LEVELS, &ends)?;
+    forget_in(context, &tables::FINE_GRAINED_GRANTS, &ends)?;
+    temporary::forget_matching(context, &ends)
 }
 
 /// A table with one row for each machine that has grants.
@@ -200,12 +222,12 @@ type GrantTable<T> = Table<NodeId, BTreeMap<Grantee, T>>;
 fn forget_in<T: Encode<()> + for<'a> Decode<'a, ()>>(
     context: &mut Context<'_>,
     table: &GrantTable<T>,
-    member: NodeId,
+    ends: &dyn Fn(NodeId, &Grantee) -> bool,
 ) -> Result<(), Fault> {
     let rows = table.rows(context.state, table.all(), Direction::Forward);
     for (machine, mut allowed) in rows.collect::<Result<Vec<_>, Fault>>()? {
         let before = allowed.len();
-        allowed.retain(|who, _| machine != member && who.member() != Some(member));
+        allowed.retain(|who, _| !ends(machine, who));
         if allowed.len() != before {
             put(context.state, table, machine, &allowed)?;
             context.events.push(Event::Agents { node: machine });

@@ -113,12 +113,21 @@ pub(crate) fn expire_grant(context: &mut Context<'_>, machine: NodeId) -> Result
 
 /// Removes the temporary grants that a removed member gave or received.
 pub(super) fn forget(context: &mut Context<'_>, member: NodeId) -> Result<(), Fault> {
+    let ends = |machine: NodeId, who: &Grantee| machine == member || who.member() == Some(member);
+    forget_matching(context, &ends)
+}
+
+/// Removes the temporary grants for whose machine and grantee `ends` is true.
+pub(super) fn forget_matching(
+    context: &mut Context<'_>,
+    ends: &dyn Fn(NodeId, &Grantee) -> bool,
+) -> Result<(), Fault> {
     let table = &tables::TEMPORARY_GRANTS;
     let machines = table.keys(context.state, table.all(), Direction::Forward);
     for machine in machines.collect::<Result<Vec<_>, Fault>>()? {
         let has_changed = change(context, machine, |grants| {
             let before = grants.len();
-            grants.retain(|who, _| machine != member && who.member() != Some(member));
+            grants.retain(|who, _| !ends(machine, who));
             grants.len() != before
         })?;
         if has_changed {

@@ -13,11 +13,11 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::{NodeId, RepoId};
 
-use super::backlog::follow_inviters;
+use super::backlog::{UNKNOWN, follow_inviters};
 use super::{Backlog, SharedSettings, Trust, reroute};
 use crate::cluster;
 use crate::conversation::conversations::node_state;
-use crate::conversation::mail;
+use crate::conversation::{mail, ownership};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::presence::NodeState;
@@ -387,6 +387,25 @@ pub(super) fn withdraw(
             let cause = if is_denied { "denied your machine" } else { "restored earlier settings" };
             dropped.report_dropped(context, &repo, cause)?;
             informed = informed.saturating_add(1);
+        }
+        repos::save(context, &repo)?;
+    }
+    Ok(())
+}
+
+/// Binds the approvers whose name is about to be taken over to a machine that has left. Deleting
+/// them could empty a list, and then everybody who has added the repository would approve.
+pub(crate) fn retire_approver(context: &mut Context<'_>, person: &str) -> Result<(), Fault> {
+    let gone = cluster::owners::removed_machine_of(context.state, person)?.unwrap_or(UNKNOWN);
+    for mut repo in repos::all(context.state)? {
+        let in_force = repo.target.as_mut().map(|target| &mut target.settings);
+        let proposed = repo.proposed.as_mut().map(|proposed| &mut proposed.wanted.settings);
+        for settings in in_force.into_iter().chain(proposed) {
+            for approver in settings.approvers.iter_mut().flatten() {
+                if ownership::passes_with(context.state, &approver.person, person)? {
+                    approver.node = Some(gone);
+                }
+            }
         }
         repos::save(context, &repo)?;
     }
