@@ -11,7 +11,7 @@ use nexus_contract::agents::{AgentKind, Run};
 use nexus_contract::rights::{Access, AccessRequestView, Terms};
 use nexus_contract::{ApiError, CallerId as _, Hint, Reason};
 use nexus_domain::command::agents::Grantee;
-use nexus_domain::{NodeId, agents, cluster, consent};
+use nexus_domain::{NodeId, agents, cluster, consent, ownership};
 use nexus_node_core::Context;
 use nexus_raft::{Cluster, ReadError};
 use nexus_rt::Clock;
@@ -114,15 +114,10 @@ impl AccessControl {
         Ok(Permissions(all))
     }
 
-    /// Returns whether a machine is this one, or a permanent one with the same owner.
+    /// Returns whether a machine is this one, or has the same owner.
     pub(crate) fn is_own_machine(&self, node: NodeId) -> bool {
         let own = self.cluster.node();
-        let is_own = self.cluster.read_local(|view| {
-            let Some(member) = cluster::member(view, node)? else { return Ok(false) };
-            let has_same_owner =
-                member.owner.is_some() && member.owner == cluster::owner_of(view, own)?;
-            Ok(has_same_owner && member.temporary.is_none())
-        });
+        let is_own = self.cluster.read_local(|view| ownership::have_same_owner(view, own, node));
         node == own || is_own.unwrap_or(false)
     }
 

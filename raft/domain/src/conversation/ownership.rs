@@ -8,8 +8,8 @@ use alloc::string::String;
 
 use nexus_ids::{CallerId as _, NodeId};
 
-use crate::cluster::owners;
 use crate::cluster::tables::OWNER_NAMES;
+use crate::cluster::{self, owners};
 use crate::conversation::conversations::{by_name, caller_row};
 use crate::conversation::people::{self, PERSON};
 use crate::conversation::tokens;
@@ -79,6 +79,15 @@ pub fn other_owner(state: &dyn Read, node: NodeId, id: &str) -> Result<Option<St
     };
     let Some(owner) = owner else { return Ok(None) };
     Ok((owners::last_owner(state, node)?.as_ref() != Some(&owner)).then_some(owner))
+}
+
+/// Returns whether two members, permanent or temporary, belong to one person.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn have_same_owner(state: &dyn Read, one: NodeId, other: NodeId) -> Result<bool, Fault> {
+    let owner = cluster::owner_of(state, one)?;
+    Ok(owner.is_some() && owner == cluster::owner_of(state, other)?)
 }
 
 /// Returns whether a name is kept for a machine owner who is not the caller `id`. An agent with

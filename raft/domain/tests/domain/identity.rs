@@ -312,3 +312,16 @@ fn upgrade_takes_a_shared_owner_only_from_a_temporary_machine() {
     owners.run(TEMPORARY, claim(ANNA.1));
     assert_eq!([BETA, TEMPORARY].map(|it| owner(&owners, it)), [ANNA.1, "person:anna-runner"]);
 }
+
+#[test]
+fn temporary_machine_is_yours_once_you_confirm_its_owner() {
+    let mut owners = start();
+    let is_annas = |owners: &Owners, (node, _): Sender| {
+        ownership::have_same_owner(&owners.store, ALPHA.0, node).unwrap()
+    };
+    owners.run(TEMPORARY, set_owner(TEMPORARY, ANNA.1));
+    assert!(!is_annas(&owners, TEMPORARY) && !is_annas(&owners, BETA));
+
+    owners.run(ALPHA, set_owner(TEMPORARY, ANNA.1));
+    assert!(is_annas(&owners, TEMPORARY));
+}
