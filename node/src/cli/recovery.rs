@@ -49,8 +49,9 @@ struct FolderArgs {
 
 const RESTORE_HELP: &str = "\
 The data folder must not contain a cluster yet. The new cluster has all data of the backup, and
-consists of this machine only. Start it with `nexus up`, then add machines with `nexus invite`. A
-machine of the old cluster joins with `nexus up --join CODE --discard`.
+consists of this machine only. Start it with `nexus up`, then add your own machines with
+`nexus invite --mine` here, and `nexus up --join CODE --discard --mine` there. A colleague joins
+without --mine, and gets their name back with `nexus machine owner NAME`.
 
 If the cluster still runs and only your own machines were lost, join it again, and use --keys-only
 to read your earlier direct messages.";
@@ -80,7 +81,9 @@ joins again.
 If writes stay blocked because too many machines are permanently lost, stop the node first. If you
 can start enough of them again, do that instead, and no data is lost. The recovery creates a new
 cluster from this machine's data, with no other machines in it. The old data folder is kept next to
-the new one. Every other machine must join again with `nexus up --join CODE --discard`.";
+the new one. Every other machine must join again with `nexus up --join CODE --discard`. For your own
+machines, add --mine to the invite and the join. A colleague gets their name back with
+`nexus machine owner NAME`.";
 
 /// Arguments of `nexus recover`.
 #[derive(Debug, clap::Args)]
@@ -549,9 +552,13 @@ fn print_next_steps(out: &mut Out, data: &str, others: &[String]) {
     out.hint(&format!("start the node with `nexus up{data}`"));
     if !others.is_empty() {
         out.hint(&format!(
-            "then add the other machines ({}): run `nexus invite{data}` here, and `nexus up --join \
-             CODE --discard` on each of them. For your own machines, add --mine to both commands",
+            "then add the other machines ({}): for each of your own, run `nexus invite \
+             --mine{data}` here, and `nexus up --join CODE --discard --mine` there",
             others.join(", ")
         ));
+        out.hint(
+            "a colleague joins without --mine, and gets their name back with `nexus machine owner \
+             NAME`",
+        );
     }
 }

@@ -73,6 +73,9 @@ async fn backup_under_load_restores_into_a_new_cluster() {
     assert!(missing.stderr.contains("cannot read /nowhere.tar"), "{missing:?}");
     let restored = new.nexus(&["restore", path]).await.success();
     assert!(restored.stdout.contains("Restored the backup of"), "{restored:?}");
+    for advice in ["`nexus invite --mine", "`nexus machine owner NAME`"] {
+        assert!(restored.stderr.contains(advice), "{restored:?}");
+    }
     new.start(&[]).await;
     let there = message_texts(&new).await;
     assert!(before.is_subset(&there), "missing: {:?}", before.difference(&there));
