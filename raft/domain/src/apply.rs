@@ -61,23 +61,14 @@ pub fn apply(
     entry: &Entry,
     events: &mut Vec<Event>,
 ) -> Result<Result<Reply, Rejection>, Fault> {
-    apply_as(store, entry, Identity::Checked, events)
+    apply_as(store, entry, false, events)
 }
 
-/// The treatment of an entry whose machine acts as another owner's caller.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Identity {
-    /// The entry is refused.
-    Checked,
-    /// The entry is applied, because it was acknowledged before the rule existed.
-    Accepted,
-}
-
-/// Like [`apply`], with a choice for the check of the caller's owner.
+/// Like [`apply`], with a value for [`Context::shares_names`].
 pub(crate) fn apply_as(
     store: &mut dyn Store,
     entry: &Entry,
-    identity: Identity,
+    shares_names: bool,
     events: &mut Vec<Event>,
 ) -> Result<Result<Reply, Rejection>, Fault> {
     // The clock also moves for an entry that is refused.
@@ -97,7 +88,7 @@ pub(crate) fn apply_as(
     let outcome = match requests::look_up(store, entry, hash, watermark.as_ref())? {
         Lookup::Answered(outcome) => outcome,
         Lookup::Refused(refusal) => Err(refusal),
-        Lookup::New => run_new(store, entry, identity, now, hash, &mut watermark, events)?,
+        Lookup::New => run_new(store, entry, shares_names, now, hash, &mut watermark, events)?,
     };
 
     // Every proposal says which of its node's requests were answered, so that their records can be
@@ -131,7 +122,7 @@ fn check_ids(entry: &Entry) -> Result<(), Rejection> {
 fn run_new(
     store: &mut dyn Store,
     entry: &Entry,
-    identity: Identity,
+    shares_names: bool,
     now: Clock,
     hash: [u8; 16],
     watermark: &mut Option<Watermark>,
@@ -151,7 +142,7 @@ fn run_new(
     let outcome = if late {
         Err(Rejection::TooLate)
     } else {
-        let outcome = run_command(store, entry, identity, now, caller.as_ref(), events)?;
+        let outcome = run_command(store, entry, shares_names, now, caller.as_ref(), events)?;
         if matches!(entry.proposal.command, Command::System(_) | Command::Cluster(_)) {
             // These may have changed the watermark: by a boot, a removal, or the founding of the
             // cluster.
@@ -216,7 +207,7 @@ fn authorize(
 fn run_command(
     store: &mut dyn Store,
     entry: &Entry,
-    identity: Identity,
+    shares_names: bool,
     now: Clock,
     caller: Option<&CallerRow>,
     events: &mut Vec<Event>,
@@ -231,6 +222,7 @@ fn run_command(
         node: entry.stamp.node,
         actor: &entry.proposal.actor,
         caller,
+        shares_names,
         react: reactions::react,
     };
 
@@ -239,9 +231,9 @@ fn run_command(
     }
     let command = &entry.proposal.command;
 
-    let refusal = match (senders::refusal(context, command)?, identity) {
-        (None, Identity::Checked) => senders::identity_refusal(context, command)?,
-        (refusal, _) => refusal,
+    let refusal = match senders::refusal(context, command)? {
+        None if !shares_names => senders::identity_refusal(context, command)?,
+        refusal => refusal,
     };
     // The record of a refusal goes directly to the store, because the overlay is discarded.
     if let Some(refusal) = refusal {

@@ -214,6 +214,7 @@ fn as_node<T, E: From<Fault>>(
         node,
         actor: &Actor::Node,
         caller: None,
+        shares_names: false,
         react: reactions::react,
     })
 }

@@ -29,6 +29,9 @@ pub(crate) struct Context<'a> {
     pub(crate) actor: &'a Actor,
     /// The actor's row; `None` for a node, and for a caller that registers for the first time.
     pub(crate) caller: Option<&'a CallerRow>,
+    /// True for an old entry that was acknowledged when any machine could act for any person. The
+    /// rules that separate people do not refuse it.
+    pub(crate) shares_names: bool,
     /// The handler of triggers, which is always `work::reactions::react`.
     pub(crate) react: fn(&mut Context<'_>, Trigger<'_>) -> Result<(), Fault>,
 }

@@ -11,7 +11,7 @@ use super::retired::{Board, Cluster, Consent, Observation, Retired, System};
 use super::{
     FIRST_VERSION, PENDING, Pending, causes, owners, refusals, require_pending, second_names,
 };
-use crate::apply::{Identity, apply_as};
+use crate::apply::apply_as;
 use crate::cluster;
 use crate::conversation::meetings;
 use crate::kernel::store::{Fault, Read, Store};
@@ -184,8 +184,7 @@ fn run(
     {
         attempt(store, entry.stamp.node, entry.index, |context| owners::replay(context, command))?;
     }
-    let identity = if shares_names { Identity::Accepted } else { Identity::Checked };
-    let outcome = apply_as(store, entry, identity, &mut Vec::new())?;
+    let outcome = apply_as(store, entry, shares_names, &mut Vec::new())?;
     if is_repeated {
         return Ok(false);
     }

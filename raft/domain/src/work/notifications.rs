@@ -301,7 +301,7 @@ fn check_sealed(context: &Context<'_>, url: &Sealed) -> Result<(), CommandError>
 /// Returns a webhook to which the proposing machine sends.
 fn require_own(context: &Context<'_>, id: u64) -> Result<Target, CommandError> {
     let target = require(context.state, id)?;
-    if !may_send(context.state, context.node, &target)? {
+    if !context.shares_names && !may_send(context.state, context.node, &target)? {
         let what = format!("webhook {id}: only the machines of its person send to it");
         return Err(Rejection::forbidden(what).into());
     }

@@ -7,7 +7,8 @@ use nexus_domain::command::repos::{AddRepo, Approver, RepoSettings, Stored};
 use nexus_domain::command::{
     AgentCommand, ClusterCommand, Command, ConsentCommand, RepoCommand, Role,
 };
-use nexus_domain::{NodeId, TaskId, consent};
+use nexus_domain::migrate::{self, Migration};
+use nexus_domain::{NodeId, TaskId, codec, consent, tasks};
 
 use crate::colleagues::{answer, deny, remove};
 use crate::logs::owners::{
@@ -15,6 +16,7 @@ use crate::logs::owners::{
     holding, plan, push, step,
 };
 use crate::logs::ownership::{claim, set_owner, start};
+use crate::migration::{migrate_rows, sealed};
 
 /// Admits another machine of a person, and returns it.
 fn join(owners: &mut Owners, (inviter, _): Sender, name: &str, key: u8) -> Sender {
@@ -252,4 +254,37 @@ fn agent_claims_a_colleagues_task_only_after_its_owner_has_agreed() {
     owners.refuse(WORKER, claim(3), "nexus access trust NAME");
     owners.run(ANNA, trust_person(BEN));
     owners.run(WORKER, claim(3));
+}
+
+#[test]
+fn upgrade_keeps_a_claim_and_an_approval_that_are_refused_today() {
+    let mut owners = start();
+    owners.run(ANNA, add(holding()));
+    let annas = owners.submit(ANNA, None);
+    let bens = TaskId(annas.0 + 1);
+    owners.run(BEN, plan(None));
+    let stage = |owners: &Owners, task| {
+        tasks::task(&owners.store, task).unwrap().unwrap().workflow.unwrap().stage
+    };
+    let mut state = owners.store.clone();
+    sealed(&mut state, |store| store.put(&[0x02], codec::encode_value(&28_u32)).unwrap());
+    let migration = Migration::new(&state).unwrap();
+    migrate_rows(&mut state, migration);
+
+    let count = owners.entries.len();
+    owners.refuse(WORKER, step(bens, Move::Claim), "it comes from ben");
+    owners.refuse(BEN, step(annas, Move::Accept), "ask anna");
+    let submitted = stage(&owners, annas);
+    for entry in &mut owners.entries[count..] {
+        entry.proposal.version = 28;
+        let bytes = codec::encode_entry(&entry.stamp, &entry.proposal);
+        sealed(&mut state, |store| migrate::apply_old(store, entry.index, &bytes).unwrap());
+    }
+    let index = owners.entries.last().unwrap().index;
+    sealed(&mut state, |store| migrate::finish(store, index).unwrap());
+
+    owners.store = state;
+    assert_eq!(stage(&owners, bens), tasks::Stage::InProgress);
+    assert_ne!(stage(&owners, annas), submitted);
+    owners.refuse(BETA, push("1", "3"), "ask anna");
 }

@@ -70,6 +70,7 @@ pub fn rebuild(
         node,
         actor: &Actor::Node,
         caller: None,
+        shares_names: false,
         react: reactions::react,
     };
     match replace_members(context, new) {

@@ -317,8 +317,9 @@ fn check_name_is_free(context: &Context<'_>, name: &str, id: &str) -> Result<(),
         "an agent token"
     } else if tables::NAMES.get(state, name)?.is_some_and(|holder| holder != id) {
         "another agent"
-    } else if ownership::withholds_name(state, name, id)?
-        || ownership::other_owner(state, context.node, &ownership::person_id(name))?.is_some()
+    } else if !context.shares_names
+        && (ownership::withholds_name(state, name, id)?
+            || ownership::other_owner(state, context.node, &ownership::person_id(name))?.is_some())
     {
         "a person"
     } else {

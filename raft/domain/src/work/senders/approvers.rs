@@ -36,12 +36,12 @@ pub(super) fn refusal(
     } else if let Command::Repo(RepoCommand::Revert { task, .. }) = command {
         refuse_approval(context, *task, true)
     } else if let Some((repo, ..)) = command.direct_push() {
-        refuse_push(context.state, context.node, repo)
+        refuse_proposed_push(context, repo)
     } else if let Command::Repo(
         RepoCommand::ChooseOrigin { repo, .. } | RepoCommand::RenameTarget { repo, .. },
     ) = command
     {
-        refuse_push(context.state, context.node, repo)
+        refuse_proposed_push(context, repo)
     } else if let Command::Repo(RepoCommand::Add(add)) = command {
         refuse_new_list(context.state, context.node, add)
     } else {
@@ -68,7 +68,7 @@ pub(crate) fn can_review(
     // A person's home follows their last call, and may not be their listed machine.
     let listed = settings.listed_approvers().iter().find(|it| is_named(it, caller));
     let node = listed.and_then(|it| it.node).unwrap_or(home);
-    Ok(refuse_caller(state, task, work, (node, caller), false)?.is_none())
+    Ok(refuse_caller(state, task, work, (node, caller), false, false)?.is_none())
 }
 
 /// Validates the approvers that a command lists. Those listed already may have left the cluster.
@@ -89,6 +89,16 @@ pub(crate) fn check_approvers(state: &dyn Read, add: &AddRepo) -> Result<(), Com
         }
     }
     Ok(())
+}
+
+/// Like [`refuse_push`], but an old entry has no default approvers.
+fn refuse_proposed_push(context: &Context<'_>, repo: &RepoId) -> Result<Option<Rejection>, Fault> {
+    if context.shares_names
+        && settings_of(context.state, Some(repo))?.is_none_or(|it| it.listed_approvers().is_empty())
+    {
+        return Ok(None);
+    }
+    refuse_push(context.state, context.node, repo)
 }
 
 pub(super) fn refuse_push(
@@ -118,7 +128,14 @@ fn refuse_approval(
         return Ok(None);
     };
     let Some(work) = &task.workflow else { return Ok(None) };
-    refuse_caller(context.state, &task, work, (context.node, caller.as_str()), is_revert)
+    refuse_caller(
+        context.state,
+        &task,
+        work,
+        (context.node, caller.as_str()),
+        is_revert,
+        context.shares_names,
+    )
 }
 
 fn refuse_caller(
@@ -127,6 +144,7 @@ fn refuse_caller(
     work: &Workflow,
     (node, caller): (NodeId, &str),
     is_revert: bool,
+    shares_names: bool,
 ) -> Result<Option<Rejection>, Fault> {
     let Some((repo, settings)) = work.repo().zip(settings_of(state, work.repo())?) else {
         return Ok(None);
@@ -153,6 +171,9 @@ fn refuse_caller(
             "caller: only a person, or an agent that a person chose as the approver, can approve \
              a change to a repository; ask a person",
         )));
+    }
+    if shares_names {
+        return Ok(None);
     }
 
     let trust = Trust::load(state)?;

@@ -51,6 +51,7 @@ pub fn dry_run(
         node: person.node,
         actor: &Actor::Caller(person.id.into()),
         caller: None,
+        shares_names: false,
         react: reactions::react,
     };
     match create_and_inspect(context, person, plan) {

@@ -59,7 +59,7 @@ pub(super) fn permit(
                 return Err(update.conflict(why).into());
             }
         }
-        Action::Claim => permit_claim(context.state, update)?,
+        Action::Claim => permit_claim(context, update)?,
         Action::Renew | Action::Release => check_own(context.state, update)?,
         Action::Submit => {
             check_own(context.state, update)?;
@@ -117,7 +117,8 @@ fn check_own(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandError> 
     Err(update.conflict(&why).into())
 }
 
-fn permit_claim(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandError> {
+fn permit_claim(context: &Context<'_>, update: &TaskUpdate) -> Result<(), CommandError> {
+    let state: &dyn Read = &*context.state;
     let by = &update.by;
     if let Some(owner) = update.workflow.owner.as_ref().filter(|owner| *owner != by) {
         let why =
@@ -133,7 +134,9 @@ fn permit_claim(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandErro
     if let Some(refusal) = token_access::refuse_task(state, by, &update.workflow)? {
         return Err(refusal.into());
     }
-    check_consent(state, update)?;
+    if !context.shares_names {
+        check_consent(state, update)?;
+    }
     if !update.is_by_person() && assignments::load(state, by)? >= team::IN_PROGRESS_MAX {
         return Err(Rejection::full(
             "caller: has 4 tasks in progress, which is the limit; submit or release one first",

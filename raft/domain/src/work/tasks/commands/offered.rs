@@ -114,6 +114,7 @@ impl<'a> Trial<'a> {
             node: self.person.map(|person| person.node).unwrap_or_default(),
             actor: &Actor::Caller(update.by.clone()),
             caller: None,
+            shares_names: false,
             react: reactions::react,
         };
         match guard::permit(&context, update, action, Comment::Given) {

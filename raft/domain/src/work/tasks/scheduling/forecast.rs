@@ -84,6 +84,7 @@ pub fn fates(state: &dyn Read, absence: NodeChange, tasks: &[TaskId]) -> Result<
         node: absence.node,
         actor: &Actor::Node,
         caller: None,
+        shares_names: false,
         react: reactions::react,
     };
     match move_tasks(context, absence) {
