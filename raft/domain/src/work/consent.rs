@@ -13,6 +13,7 @@
 mod backlog;
 mod heads;
 mod ledger;
+mod renaming;
 mod requests;
 mod settings;
 mod shared_settings;
@@ -40,6 +41,7 @@ pub(crate) use crate::work::consent::ledger::{
     record_creation, record_instructions, record_subtask_authors, record_work,
 };
 pub use crate::work::consent::ledger::{Ledger, given_for_tasks};
+pub(crate) use crate::work::consent::renaming::rename_person;
 pub use crate::work::consent::requests::{Request, requests};
 pub use crate::work::consent::settings::{Pending, ProposedSettings, pending_settings};
 pub(crate) use crate::work::consent::settings::{

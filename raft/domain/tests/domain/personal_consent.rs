@@ -288,3 +288,35 @@ fn upgrade_keeps_a_claim_and_an_approval_that_are_refused_today() {
     assert_ne!(stage(&owners, annas), submitted);
     owners.refuse(BETA, push("1", "3"), "ask anna");
 }
+
+#[test]
+fn rename_keeps_always_and_the_place_among_approvers() {
+    for node in [None, Some(BETA.0)] {
+        let mut owners = start();
+        let approvers = Some(vec![Approver { person: BEN.1.into(), node }]);
+        owners.run(ANNA, configure(RepoSettings { approvers, ..RepoSettings::default() }));
+        let task = owners.submit(ANNA, None);
+        owners.run(ALPHA, trust_person(BEN));
+
+        let benno = (BETA.0, "person:benno");
+        owners.run(BETA, set_owner(BETA, benno.1));
+        owners.run(ALPHA, set_owner(ALPHA, "person:annika"));
+        assert!(trusts(&owners, ALPHA, BETA) && !trusts(&owners, BETA, ALPHA));
+        owners.refuse(ANNA, step(task, Move::Accept), "ask benno");
+        owners.register(benno);
+        owners.run(benno, step(task, Move::Accept));
+    }
+}
+
+#[test]
+fn joining_another_person_passes_no_trust_to_them() {
+    let mut owners = start();
+    let eve = crate::logs::ownership::join(&mut owners, "eves");
+    owners.run(eve, claim("person:eve"));
+    owners.run(ALPHA, trust_person(BEN));
+
+    for machine in [BETA, eve] {
+        owners.run(machine, set_owner(BETA, "person:eve"));
+    }
+    assert!(trusts(&owners, eve, BETA) && !trusts(&owners, ALPHA, eve));
+}

@@ -219,7 +219,18 @@ fn is_taken(state: &dyn Read, name: &str, own: NodeId) -> Result<bool, Fault> {
 
 fn save(context: &mut Context<'_>, member: Member, owner: &str) -> Result<(), Fault> {
     restore_second_name(context, owner)?;
-    owners::assign(context, member, owner)
+    let node = member.id;
+    // Joining another person is no rename: nobody has agreed to trust that person's machines.
+    let can_rename = member.temporary.is_none() && !owners::has_machine(context.state, owner)?;
+    let former = member.owner.clone().filter(|_| can_rename);
+    owners::assign(context, member, owner)?;
+
+    if let Some(former) = former
+        && !owners::has_machine(context.state, &former)?
+    {
+        consent::rename_person(context, node, &former, owner)?;
+    }
+    Ok(())
 }
 
 /// Makes a second name a person again, because a machine now belongs to it.

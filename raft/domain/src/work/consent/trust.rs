@@ -26,7 +26,7 @@ use crate::work::consent::tables::{TRUST, TRUSTED_PEOPLE};
 use crate::work::{agents, audit};
 
 /// The suffix of a person's id that names all their guests among the trusted people.
-const GUESTS: &str = "/temporary";
+pub(super) const GUESTS: &str = "/temporary";
 
 /// The stored choices of one machine's owner.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -325,7 +325,7 @@ fn change(context: &mut Context<'_>, edit: impl FnOnce(&mut Choices)) -> Result<
 }
 
 /// Edits the people whom each person trusts, and drops the names that own no member any more.
-fn change_people(
+pub(super) fn change_people(
     state: &mut dyn Store,
     edit: impl FnOnce(&mut BTreeMap<String, BTreeSet<String>>),
 ) -> Result<(), Fault> {
