@@ -320,3 +320,12 @@ fn joining_another_person_passes_no_trust_to_them() {
     }
     assert!(trusts(&owners, eve, BETA) && !trusts(&owners, ALPHA, eve));
 }
+
+#[test]
+fn approver_pushes_only_from_a_machine_that_has_the_repository() {
+    let mut owners = start();
+    owners.run(ANNA, add(holding()));
+    let laptop = join(&mut owners, ANNA, "laptop", 20);
+    owners.refuse(laptop, push("1", "3"), "this machine does not have");
+    owners.run(ALPHA, push("1", "3"));
+}
