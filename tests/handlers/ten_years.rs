@@ -29,6 +29,10 @@ const RATIO_MAX: f64 = 2.0;
 const INDEX_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// The interval between the searches that wait for them.
 const INDEX_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The time without a log entry after which the history's direct messages count as encrypted.
+const QUIET_TIME: Duration = Duration::from_secs(5);
+/// The time that a node then needs to rewrite its files, which it begins within a minute.
+const SCRUB_TIME: Duration = Duration::from_secs(120);
 
 /// A measured request. `{task}` stands for a finished task in the middle of the history.
 #[derive(Clone, Copy, Debug)]
@@ -119,6 +123,19 @@ impl Cluster {
         let submission = json!({"action": "hand_in", "taskId": id, "output": "It shines."});
         call(&self.node, &codex("bob"), "board", submission).await;
         self.call_as_person("board", json!({"action": "accept", "taskId": id})).await;
+    }
+
+    /// Waits until the node has encrypted the history's direct messages, which are plain text.
+    async fn wait_for_encryption(&self) {
+        let applied =
+            async || self.node.http().get("/api/cluster").await.unwrap()["applied"].as_u64();
+        wait::until("the end of the encryption", INDEX_TIMEOUT, async || {
+            let before = applied().await.unwrap();
+            tokio::time::sleep(QUIET_TIME).await;
+            let after = applied().await.unwrap();
+            if after == before { Ok(()) } else { Err(format!("entry {after} is new")) }
+        })
+        .await;
     }
 
     async fn wait_for_indexes(&self) {
@@ -251,6 +268,13 @@ async fn measure_ten_years() {
     let large = Box::pin(Cluster::start(Size { messages, tasks })).await;
     eprintln!("\nfilled and started in {:.0?}: {:?}", since.elapsed(), large.size);
     let clusters = [small, large];
+
+    // This background work would distort the times.
+    for cluster in &clusters {
+        cluster.wait_for_encryption().await;
+    }
+    tokio::time::sleep(SCRUB_TIME).await;
+
     let mut failed = Box::pin(compare(&clusters, EVERYDAY, rounds)).await;
 
     if search_rounds > 0 {
