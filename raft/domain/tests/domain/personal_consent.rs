@@ -13,7 +13,7 @@ use nexus_domain::{NodeId, TaskId, codec, consent, tasks};
 use crate::colleagues::{answer, deny, remove};
 use crate::logs::owners::{
     ALPHA, ANNA, BEN, BETA, GUEST, Owners, Sender, TEMPORARY, WORKER, add, commit, configure,
-    holding, plan, push, step,
+    holding, plan, push, repo, step, stored,
 };
 use crate::logs::ownership::{claim, set_owner, start};
 use crate::migration::{migrate_rows, sealed};
@@ -326,6 +326,7 @@ fn approver_pushes_only_from_a_machine_that_has_the_repository() {
     let mut owners = start();
     owners.run(ANNA, add(holding()));
     let laptop = join(&mut owners, ANNA, "laptop", 20);
-    owners.refuse(laptop, push("1", "3"), "this machine does not have");
-    owners.run(ALPHA, push("1", "3"));
+    let move_head = RepoCommand::MoveHead { repo: repo(), from: commit("1"), to: stored("3") };
+    owners.refuse(laptop, Command::Repo(move_head.clone()), "this machine does not have");
+    owners.run(ALPHA, Command::Repo(move_head));
 }
