@@ -32,7 +32,8 @@ impl Steps {
     pub(super) fn new(context: &Context, call: &Call<'_>, timeout: Duration) -> Self {
         Self {
             context: context.clone(),
-            call: Call { request_id: None, subagent: None, ..call.clone() },
+            // No agent token may upload, so there is no scope to keep.
+            call: Call { request_id: None, subagent: None, scope: None, ..call.clone() },
             deadline: Instant::now() + timeout,
             began_at: context.clock.boot_millis(),
         }
