@@ -177,7 +177,8 @@ async fn token_sees_no_folder_of_an_unrelated_agent() {
     let seen = call(&node, &pia(), "peers", json!({})).await;
     assert!(seen["peers"].to_string().contains("/src/app"), "{seen}");
 
-    let seen = call(&client(&node, "ci").await, &codex("s"), "peers", json!({})).await;
+    let token = client(&node, "ci").await;
+    let seen = call(&*token, &codex("s"), "peers", json!({})).await;
     let peers = seen["peers"].to_string();
     assert!(peers.contains(":ada") && !peers.contains("/src/app"), "{peers}");
 }
