@@ -222,7 +222,7 @@ fn save(context: &mut Context<'_>, member: Member, owner: &str) -> Result<(), Fa
     let node = member.id;
     // Joining another person is no rename: nobody has agreed to trust that person's machines.
     let can_rename = member.temporary.is_none() && !owners::has_machine(context.state, owner)?;
-    let former = member.owner.clone().filter(|_| can_rename);
+    let former = if can_rename { member.owner.clone() } else { None };
     owners::assign(context, member, owner)?;
 
     if let Some(former) = former

@@ -369,7 +369,9 @@ pub(super) fn always(context: &mut Context<'_>, others: &[NodeId]) -> Result<(),
     let trust = Trust::load(context.state)?;
     let mut named = others.to_vec();
     // An old answer trusted machines, which later entries may rely on to purge or remove.
-    if let Some(own) = trust.speaks_for(context.node).filter(|_| !context.shares_names) {
+    if !context.shares_names
+        && let Some(own) = trust.speaks_for(context.node)
+    {
         let people = others.iter().filter_map(|it| trust.party(*it));
         change_people(context.state, |all| all.entry(own.into()).or_default().extend(people))?;
         // The denial of an inviter would still exclude its temporary machine.

@@ -164,9 +164,8 @@ fn check_consent(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandErr
     let machine_name = cluster::display_name(state, source)?;
     let name = trust.person_name(source).unwrap_or(machine_name);
     let why = format!(
-        "it comes from {name}, so your user must agree first. To agree once, they assign it to you \
-         with `nexus task reassign ID AGENT`, and answer in `nexus access consent`. To agree \
-         always, they run `nexus access trust NAME`"
+        "it comes from {name}, so your user must agree: `nexus access trust NAME`, or once with \
+         `nexus task reassign ID AGENT` and `nexus access consent`"
     );
     Err(update.conflict(&why).into())
 }
