@@ -13,6 +13,7 @@ use minicbor::{Decode, Encode};
 use nexus_ids::{CallerId as _, NodeId, RepoId, TaskId};
 
 use crate::cluster;
+use crate::conversation::ownership::short_name;
 use crate::conversation::people;
 use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, Read, Store};
@@ -29,7 +30,7 @@ use crate::protocol::limits::audit::{
 use crate::protocol::rejection::Rejection;
 use crate::protocol::texts;
 use crate::work::consent::SharedSettings;
-use crate::work::{repos, tasks};
+use crate::work::{repos, senders, tasks};
 
 /// The audit records of accepted commands, by number.
 pub(crate) const AUDIT: Table<u64, AuditRecord> = Table::new(TableId::Audit);
@@ -49,6 +50,7 @@ pub struct AuditRecord {
     #[n(2)]
     pub machine: String,
     /// The caller's name, as that machine states it; empty for a command of the node itself.
+    /// A refused attempt to act as another owner's caller has the machine's owner instead.
     #[n(3)]
     pub by: String,
     /// The action, such as `approve` or `settings`.
@@ -146,7 +148,18 @@ pub(crate) fn refusal_of(context: &Context<'_>, command: &Command) -> Result<Aud
         describe(context.state, command)?
             .unwrap_or_else(|| (command.kind(), String::new(), String::new()))
     };
-    let record = new_record(context, actor_id(context.actor), [action, &subject, &detail])?;
+
+    // Otherwise any machine could fill the log with refusals under a colleague's name.
+    let foreign =
+        if context.shares_names { None } else { senders::foreign_caller(context, command)? };
+    let record = if let Some(id) = foreign {
+        let owner = cluster::owner_of(context.state, context.node)?.unwrap_or_default();
+        let separator = if detail.is_empty() { "" } else { ": " };
+        let detail = format!("as {}{separator}{detail}", short_name(&id));
+        new_record(context, &owner, [action, &subject, &detail])?
+    } else {
+        new_record(context, actor_id(context.actor), [action, &subject, &detail])?
+    };
     Ok(AuditRecord { is_refused: true, ..record })
 }
 

@@ -32,8 +32,8 @@ use crate::work::{repos, tasks};
 pub(crate) use crate::work::senders::approvers::{can_review, check_approvers, includes_machine};
 pub(crate) use crate::work::senders::erasing::tell_of_purge;
 pub use crate::work::senders::erasing::{is_denied_by_most, may_remove};
-pub(crate) use crate::work::senders::identity::refusal as identity_refusal;
 pub use crate::work::senders::identity::refuse_caller;
+pub(crate) use crate::work::senders::identity::{foreign_caller, refusal as identity_refusal};
 
 /// The command kinds for messages and tasks, which tokens and temporary machines may propose.
 #[rustfmt::skip]

@@ -71,7 +71,13 @@ fn colleague_cannot_act_as_a_person_a_script_or_an_agent() {
     }
     // A grant needs no registration.
     owners.refuse((BETA.0, ANNA.1), deny(ALPHA), "anna does not own this machine");
-    assert!(audit::entries(&owners.store).unwrap().last().unwrap().is_refused);
+    let records = audit::entries(&owners.store).unwrap();
+    let last = records.last().unwrap();
+    assert!(last.is_refused);
+    assert_eq!([last.by.as_str(), last.detail.as_str()], ["ben", "as anna"]);
+    for record in records.iter().filter(|it| it.is_refused) {
+        assert_eq!(record.by, if record.node == BETA.0 { "ben" } else { "" }, "{record:?}");
+    }
 
     let (own, _) = join_as_own(&mut owners);
     for (_, id) in [ANNA, SCRIPT, WORKER] {

@@ -81,6 +81,23 @@ pub(crate) fn refusal(
     }
 }
 
+/// Returns the id of another owner's caller as whom a command is sent, or for whom it speaks.
+pub(crate) fn foreign_caller(
+    context: &Context<'_>,
+    command: &Command,
+) -> Result<Option<String>, Fault> {
+    let actor = match context.actor {
+        Actor::Caller(id) => Some(id.clone()),
+        Actor::Node => None,
+    };
+    for id in actor.into_iter().chain(named_person(command)) {
+        if refuse_caller(&*context.state, context.node, &id)?.is_some() {
+            return Ok(Some(id));
+        }
+    }
+    Ok(None)
+}
+
 /// Returns the id of the person for whom a node's own command speaks.
 fn named_person(command: &Command) -> Option<String> {
     let (Command::Notification(
