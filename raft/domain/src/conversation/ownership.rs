@@ -10,7 +10,7 @@ use nexus_ids::{CallerId as _, NodeId};
 
 use crate::cluster::tables::OWNER_NAMES;
 use crate::cluster::{self, owners};
-use crate::conversation::conversations::{by_name, caller_row};
+use crate::conversation::conversations::{CallerRow, by_name, caller_row};
 use crate::conversation::people::{self, PERSON};
 use crate::conversation::tokens;
 use crate::kernel::store::{Fault, Read};
@@ -37,6 +37,18 @@ pub fn owner_of_caller(state: &dyn Read, id: &str) -> Result<Option<String>, Fau
         return Ok(Some(owner));
     }
     let Some(row) = caller_row(state, id)? else { return Ok(None) };
+    owner_of_home(state, &row)
+}
+
+/// Like [`owner_of_caller`], without reading an agent's row again.
+pub(crate) fn owner_of_row(state: &dyn Read, row: &CallerRow) -> Result<Option<String>, Fault> {
+    if people::is_person(&row.id) || tokens::token_of(&row.id).is_some() {
+        return owner_of_caller(state, &row.id);
+    }
+    owner_of_home(state, row)
+}
+
+fn owner_of_home(state: &dyn Read, row: &CallerRow) -> Result<Option<String>, Fault> {
     owners::last_owner(state, row.first_home.unwrap_or(row.home))
 }
 

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use super::commands::{find_asker, find_recipient};
 use super::{bodies, broadcasts, envelope};
 use crate::conversation::mail::tables;
-use crate::conversation::ownership::owner_of_caller;
+use crate::conversation::ownership::owner_of_row;
 use crate::conversation::people;
 use crate::kernel::context::CommandError;
 use crate::kernel::store::{Direction, Fault, Read};
@@ -52,7 +52,7 @@ pub fn addressees(
 
     let mut owners = BTreeSet::new();
     for recipient in recipients {
-        owners.extend(owner_of_caller(state, &recipient.id)?);
+        owners.extend(owner_of_row(state, &recipient)?);
     }
     Ok(owners)
 }

@@ -16,6 +16,7 @@ use super::{
 use crate::cluster::liveness;
 use crate::conversation::conversations::{self, CallerRow, turns};
 use crate::conversation::mail::tables;
+use crate::conversation::ownership::owner_of_row;
 use crate::conversation::questions::{self, QUESTIONS};
 use crate::conversation::wording::Refusal;
 use crate::conversation::{chat, people};
@@ -139,11 +140,12 @@ impl<'a> Outgoing<'a> {
     }
 
     /// Returns the row of the text for a recipient, and whether the recipient's owner has a box.
-    fn text_for(&self, state: &dyn Read, recipient: &str) -> Result<(Text, bool), Fault> {
+    fn text_for(&self, state: &dyn Read, recipient: &CallerRow) -> Result<(Text, bool), Fault> {
         let row =
             |sealed: Option<&Sealed>| Text { text: self.text.to_owned(), sealed: sealed.cloned() };
+        let owner = if self.boxes.is_empty() { None } else { owner_of_row(state, recipient)? };
         for sealed in self.boxes {
-            if resealing::is_for(state, sealed, recipient)? {
+            if resealing::is_for(state, sealed, owner.as_deref())? {
                 return Ok((row(Some(sealed)), true));
             }
         }
@@ -490,7 +492,7 @@ fn deliver(
     };
 
     tables::ENVELOPES.put(context.state, (&recipient.id, number), &envelope)?;
-    let (text, is_sealed_for_reader) = outgoing.text_for(context.state, &recipient.id)?;
+    let (text, is_sealed_for_reader) = outgoing.text_for(context.state, recipient)?;
     tables::TEXTS.put(context.state, (&recipient.id, number), &text)?;
     tables::MAIL_IDS.put(context.state, id, &Location { owner: recipient.id.clone(), number })?;
     tables::SENT.put(context.state, (from, id), &())?;

@@ -131,14 +131,18 @@ fn predates_takeover(state: &dyn Read, id: u64, person: Option<&str>) -> Result<
     Ok(TAKEOVERS.get(state, person)?.is_some_and(|last| id <= last))
 }
 
-/// Returns whether the owner of a reader can open a box.
-pub(super) fn is_for(state: &dyn Read, sealed: &Sealed, reader: &str) -> Result<bool, Fault> {
-    let Some(owner) = owner_of_caller(state, reader)? else { return Ok(false) };
+/// Returns whether the owner of a reader, if it has one, can open a box.
+pub(super) fn is_for(
+    state: &dyn Read,
+    sealed: &Sealed,
+    owner: Option<&str>,
+) -> Result<bool, Fault> {
+    let Some(owner) = owner else { return Ok(false) };
     // This saves each new message the reads for earlier names, and for its sender.
-    if keys::person_of_key(state, &sealed.to)?.as_ref() == Some(&owner) {
+    if keys::person_of_key(state, &sealed.to)?.as_deref() == Some(owner) {
         return Ok(true);
     }
-    Ok(holders(state, sealed)?.contains(&owner))
+    Ok(holders(state, sealed)?.iter().any(|holder| holder == owner))
 }
 
 /// Returns whether a message is not yet sealed for its reader, who therefore must not take it.
@@ -149,10 +153,11 @@ pub(super) fn is_withheld(state: &dyn Read, reader: &str, id: u64) -> Result<boo
     let Some(sealed) = bodies::by_id(state, id)?.and_then(|text| text.sealed) else {
         return Ok(false);
     };
-    if predates_takeover(state, id, owner_of_caller(state, reader)?.as_deref())? {
+    let owner = owner_of_caller(state, reader)?;
+    if predates_takeover(state, id, owner.as_deref())? {
         return Ok(false);
     }
-    Ok(!is_for(state, &sealed, reader)? && !bodies::is_lost(state, &sealed)?)
+    Ok(!is_for(state, &sealed, owner.as_deref())? && !bodies::is_lost(state, &sealed)?)
 }
 
 /// Adds a message to the index, or replaces its entry.
