@@ -6,6 +6,7 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::repos::AddRequest;
 use nexus_domain::command::repos::Approver;
 use nexus_domain::conversations;
+use nexus_domain::ownership::owner_of_caller;
 use nexus_node_config::value;
 use nexus_node_core::machines::Machines;
 
@@ -21,7 +22,11 @@ impl Registry {
         let machines = self.context.read(|view| Machines::load(view)).await?.value;
         let is_known = |id: &str| {
             let row = self.context.cluster.read_local(|view| conversations::caller_row(view, id));
-            id == request.by || row.is_ok_and(|row| row.is_some())
+            // A machine's owner has no row before their first command.
+            let owner = self.context.cluster.read_local(|view| owner_of_caller(view, id));
+            id == request.by
+                || row.is_ok_and(|row| row.is_some())
+                || owner.is_ok_and(|owner| owner.is_some())
         };
         let mut approvers = Vec::new();
         for text in given.iter().map(|text| text.trim()).filter(|text| !text.is_empty()) {
@@ -59,6 +64,11 @@ fn parse(
     let short = id(name)?;
     // The person of a common account is called root@desk, which need not be given twice.
     let long = format!("{short}@{}", machine.to_lowercase());
+    // The host in such a name need not be the name of a machine.
+    if is_known(&long) && machines.find(machine).is_err() {
+        return Ok(Approver { person: long, node: None });
+    }
+
     let person = if is_known(&long) && !is_known(&short) { long } else { short };
     Ok(Approver { person, node: Some(machines.find(machine)?) })
 }
@@ -74,7 +84,8 @@ mod tests {
     #[test]
     fn approver_is_a_person_alone_or_on_a_known_machine() {
         let machines = Machines::new([(NodeId(2), "desk".to_owned())].into(), BTreeMap::new());
-        let parsed = |text: &str| parse(text, &machines, &|id| id == "person:root@desk");
+        let is_known = |id: &str| ["person:root@desk", "person:root@vm"].contains(&id);
+        let parsed = |text: &str| parse(text, &machines, &is_known);
         for (text, person) in [
             ("Anna@DESK", "person:anna"),
             ("person:anna@desk", "person:anna"),
@@ -87,6 +98,8 @@ mod tests {
             );
         }
         assert_eq!(parsed("Anna").unwrap(), Approver { person: "person:anna".into(), node: None });
+        let with_host = Approver { person: "person:root@vm".into(), node: None };
+        assert_eq!(parsed("root@vm").unwrap(), with_host);
         for text in ["an na", "@desk", "anna@", "anna@sofa", "an na@desk"] {
             parsed(text).unwrap_err();
         }
