@@ -50,11 +50,11 @@ async fn colleague_gets_no_mail_inbox_page_or_hook_of_another_owner() {
 #[tokio::test(flavor = "multi_thread")]
 async fn colleagues_with_one_instance_id_have_separate_inboxes() {
     let [desk, lap, mini] = three_colleagues(["desk", "lap", "mini"]).await;
-    let shell = instance("cli-ubuntu");
-    call(&desk, &shell, "read", json!({})).await;
-    call(&desk, &codex("writer"), "send", json!({"to": "cli-ubuntu", "text": "secret"})).await;
+    let script = instance("builder");
+    call(&desk, &script, "read", json!({})).await;
+    call(&desk, &codex("writer"), "send", json!({"to": "builder", "text": "secret"})).await;
     converge(&[&desk, &lap, &mini], TIMEOUT).await;
 
-    assert!(texts(&call(&lap, &shell, "read", json!({})).await).is_empty());
-    assert_eq!(texts(&call(&desk, &shell, "read", json!({})).await), ["secret"]);
+    assert!(texts(&call(&lap, &script, "read", json!({})).await).is_empty());
+    assert_eq!(texts(&call(&desk, &script, "read", json!({})).await), ["secret"]);
 }

@@ -98,10 +98,14 @@ async fn deleted_messages_leave_the_search_index_without_another_search() {
     register(&node, &codex("b"), "b").await;
     call(&node, &ben, "send", json!({"to": "b", "text": "zeppelin"})).await;
 
-    let indexes = node.data().join("search");
+    // An index compresses its words, so its files do not have them as plain bytes.
+    let has_index = || {
+        let mut folders = fs::read_dir(node.data().join("search")).into_iter().flatten().flatten();
+        folders.any(|it| it.file_name().to_string_lossy().starts_with("messages-"))
+    };
     wait::until("the indexed message", TIMEOUT, async || {
         let found = node.http().get("/api/messages?by=person:ben&words=zeppelin").await.unwrap();
-        if has_text(&indexes, "zeppelin") { Ok(()) } else { Err(found) }
+        if texts(&found) == ["zeppelin"] && has_index() { Ok(()) } else { Err(found) }
     })
     .await;
 
@@ -111,7 +115,7 @@ async fn deleted_messages_leave_the_search_index_without_another_search() {
     let request = Request { actor, id: None, command: Command::Mail(command) };
     node.cluster().propose(request).await.unwrap();
     wait::until("the deleted index", TIMEOUT, async || {
-        if has_text(&indexes, "zeppelin") { Err("the index has the word") } else { Ok(()) }
+        if has_index() { Err("the index still exists") } else { Ok(()) }
     })
     .await;
 }

@@ -105,9 +105,14 @@ async fn token_sees_its_rooms_and_their_tasks_and_meetings_after_an_invitation()
     let listed = call(&ci, &agent, "list_tasks", json!({})).await;
     assert_eq!((&listed["count"], &listed["tasks"][0]["title"]), (&json!(1), &json!("Ours")));
 
-    assert_eq!(call(&ci, &agent, "list_meetings", json!({})).await["count"], 0);
+    // The list of meetings has named rooms too.
+    let meetings = async || {
+        let listed = call(&ci, &agent, "list_meetings", json!({})).await;
+        Vec::from_iter(listed["meetings"].as_array().unwrap().iter().map(|it| text(&it["id"])))
+    };
+    assert_eq!(meetings().await, [MARK]);
     call(&node, &pia(), "invite", json!({"meetingId": meeting, "with": ["ci"]})).await;
-    assert_eq!(call(&ci, &agent, "list_meetings", json!({})).await["count"], 1);
+    assert_eq!(meetings().await, [meeting.as_str(), MARK]);
     call(&ci, &agent, "read_messages", json!({"meetingId": meeting, "latest": true})).await;
 }
 
