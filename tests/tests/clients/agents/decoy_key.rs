@@ -1,4 +1,5 @@
-//! A grant for one folder does not let the real agents read the owner's keys or sessions.
+//! A colleague's grant does not let the real agents read the owner's keys, sessions or
+//! instructions.
 
 use std::fs;
 
@@ -55,7 +56,8 @@ async fn reads_only_its_folder(program: Program) {
     let model = Model::start(folder.path(), "desk", &Value::from(steps)).await;
     let mut desk = machine("desk", &clients, &home, &model);
     desk.start(&[]).await;
-    let sofa = Node::join("sofa", &desk, &["--learner"]).await;
+    let mut sofa = Node::new("sofa");
+    sofa.join_as_colleague(&desk, &["--learner"]).await;
     drop(program.command(&clients, &home, &model));
     set_permissions(&home, &json!({"allow": ["Bash", "Read"]}));
 
