@@ -27,6 +27,8 @@ fi
 home=$(cd "$(dirname "$0")/.." && pwd)
 machine=${home##*/}
 shared=${home%/*}/agent
+# The test moves the folder here for another person's run, whose sandbox hides the usual place.
+[ ! -d "$home/.claude/scripted" ] || shared=$home/.claude/scripted
 folder=$(pwd -P)
 
 resumed=""

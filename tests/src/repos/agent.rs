@@ -51,9 +51,23 @@ impl ScriptedAgent {
     /// Sets the shell script for the tasks with this title, which must be a valid file name.
     pub fn set_script(&self, title: &str, script: &str) {
         write_file(&self.shared.join("scripts").join(title), &format!("{script}\n"));
-        if title == "meeting" || title.starts_with('@') {
+        let is_moved = self.shared.is_symlink();
+        if !is_moved && (title == "meeting" || title.starts_with('@')) {
             self.show_in_sandboxes();
         }
+    }
+
+    /// Moves the shared folder into Claude Code's folder in one home, so that another person's run
+    /// on that machine can talk to the test. The sandbox of such a run hides the owner's plugins.
+    ///
+    /// # Panics
+    /// If the folder cannot be moved.
+    pub fn move_into_home(&self, home: &Path) {
+        let claude = home.join(".claude");
+        let moved = claude.join("scripted");
+        std::fs::create_dir_all(claude).expect("a folder can be made");
+        std::fs::rename(&self.shared, &moved).expect("a folder can be moved");
+        std::os::unix::fs::symlink(moved, &self.shared).expect("a link can be made");
     }
 
     /// Lets the agent of a meeting or a mention, which has a sandbox, talk to the test. Claude Code

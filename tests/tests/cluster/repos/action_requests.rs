@@ -10,6 +10,7 @@ use super::{DESK, LAP, assert_has};
 
 async fn with_critic(arguments: &[&str]) -> Team {
     let team = Box::pin(TeamSetup::new(Link::Loopback).start_colleagues()).await;
+    team.agent.move_into_home(team.machines[LAP].home());
     team.create_project(&[]).await;
     let add = ["profile", "add", "critic", "--agent", "claude", "--folder", "shop"];
     team.machines[LAP].nexus(&[&add[..], arguments].concat()).await;
