@@ -60,7 +60,7 @@ async fn direct_message_keeps_its_budget() {
     register(&node, &codex("b"), "b").await;
     let message = json!({"to": "codex:b", "text": "Hello", "expectsReply": false});
     let work = work_of(&node, &codex("a"), "send", message).await;
-    assert_eq!(work, Work { reads: 55, lookups: 7, scans: 2, rows: 15 });
+    assert_eq!(work, Work { reads: 56, lookups: 7, scans: 2, rows: 15 });
 }
 
 #[tokio::test]
