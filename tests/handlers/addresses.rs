@@ -49,6 +49,28 @@ async fn agents_with_one_name_are_told_apart_by_machine() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn name_of_an_own_offline_agent_does_not_reach_a_colleague() {
+    let [desk, lap, mini] = three_colleagues(["desk", "lap", "mini"]).await;
+    start(&desk, "a").await;
+    wait_for_field(&[&desk, &lap], "a", "name", "claude@app").await;
+    start(&lap, "b").await;
+    wait_for_field(&[&desk, &lap, &mini], "b", "address", "claude@app@lap").await;
+    hook(&desk, "a", "SessionEnd", json!({})).await;
+    wait_for_field(&[&desk, &mini], "a", "status", "offline").await;
+
+    let sender = codex("sender");
+    let message = |to: &str| json!({"to": to, "text": "hello"});
+    let (code, error) = refused(&desk, &sender, "send", message("claude@app")).await;
+    assert!(code == "conflict" && error.contains("claude@app@lap"), "{error}");
+    let sent = call(&desk, &sender, "send", message("claude@app@lap")).await;
+    assert_eq!(sent["to"]["id"], "claude:b", "{sent}");
+
+    // The owner of the mini never had an agent of that name.
+    let sent = call(&mini, &codex("third"), "send", message("claude@app")).await;
+    assert_eq!(sent["to"]["id"], "claude:b", "{sent}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn name_of_a_client_addresses_its_only_open_agent() {
     let node = Node::bootstrap("desk").await;
     let sender = codex("sender");

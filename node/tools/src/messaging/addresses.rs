@@ -44,6 +44,45 @@ impl Origin<'_> {
         self.prefer_own(state, rows, |row| row.name.eq_ignore_ascii_case(name))
     }
 
+    /// Adds an offline agent of this machine's owner that had a bare name, if the name now means
+    /// only a colleague's agent. The name then stays ambiguous, so no message goes astray.
+    fn add_own_offline(
+        self,
+        state: &dyn Read,
+        name: &str,
+        rows: &mut Vec<CallerRow>,
+    ) -> Result<(), Fault> {
+        let name = name.trim().trim_start_matches('@');
+        let has_name = |row: &CallerRow| {
+            let base = row.name.rsplit_once('#').map_or(row.name.as_str(), |(base, _)| base);
+            base.eq_ignore_ascii_case(name)
+                && !people::is_person(&row.id)
+                && tokens::token_of(&row.id).is_none()
+                && conversations::workspace_task(row).is_none()
+        };
+        let [only] = rows.as_slice() else { return Ok(()) };
+        if only.home == self.node || !has_name(only) {
+            return Ok(());
+        }
+        let owner = cluster::owner_of(state, self.node)?;
+        let is_own = |home: NodeId| -> Result<bool, Fault> {
+            Ok(home == self.node || (owner.is_some() && cluster::owner_of(state, home)? == owner))
+        };
+        if is_own(only.home)? {
+            return Ok(());
+        }
+
+        let machines = Machines::load(state)?;
+        for row in conversations::peers(state, Some(0), usize::MAX)? {
+            let is_offline = machines.status(&row) == Status::Offline;
+            if is_offline && row.id != self.caller.id && has_name(&row) && is_own(row.home)? {
+                rows.push(row);
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Drops the agents of colleagues, if the caller's person has exactly one of these agents, and
     /// that one came first. If a colleague's came first, the caller may still mean that one.
     fn prefer_own(
@@ -112,6 +151,7 @@ pub(super) fn check_recipient(
 
         let Some(client) = client else {
             origin.prefer_own_holder(view, to, &mut named)?;
+            origin.add_own_offline(view, to, &mut named)?;
             return Ok((None, namesake_addresses(view, to, &named)?));
         };
         let mut open = open_agents(view, client, sender)?;
@@ -158,9 +198,11 @@ fn namesake_addresses(
     name: &str,
     named: &[CallerRow],
 ) -> Result<Vec<String>, Fault> {
+    // An offline agent has freed its name, so lists do not tell it apart from its namesake.
+    let has_offline = named.iter().any(|row| row.status == nexus_domain::command::Status::Offline);
     let mut addresses = Vec::new();
     for row in named.iter().take(LISTED_MAX) {
-        if conversations::shown_address(state, row)? == name {
+        if !has_offline && conversations::shown_address(state, row)? == name {
             return Ok(Vec::new());
         }
         addresses.push(conversations::full_address(state, row)?);
