@@ -202,8 +202,7 @@ fn show_added(added: &AddedTarget, out: &mut Out) {
     };
     out.paragraph(&format!("For each new Inbox item, {address} gets {contents}."), 0);
     if format.is_some() {
-        let storage = "This machine and those that trust it send to this URL. All machines store \
-                       it, as do backups.";
+        let storage = "Only your machines can read this URL and send to it.";
         out.paragraph(storage, 0);
     }
     let links = match added.link_source {

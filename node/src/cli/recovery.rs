@@ -66,7 +66,7 @@ pub(crate) struct RestoreArgs {
     /// Leave out the commits of repositories that are damaged in the backup, and restore the rest
     #[arg(long)]
     skip_damaged: bool,
-    /// Give only the backup's keys for direct messages and webhooks to the running node
+    /// Give only the backup's keys for direct messages to the running node
     #[arg(long, conflicts_with_all = ["skip_damaged", "name"])]
     keys_only: bool,
     #[command(flatten)]

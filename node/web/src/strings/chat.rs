@@ -184,8 +184,10 @@ catalogue! {
     offline_hint = "Offline. Your messages are delivered later.", "对方离线。你的消息将稍后送达。";
     text_deleted = "An earlier version of nexus has deleted this text.", "正文已被旧版 nexus 删除。";
     text_locked = "This message is encrypted, and this machine has no key for it yet. It opens \
-        when a machine of its sender or of its previous reader is online.",
-        "此消息已加密，本机尚无其密钥。发送者或原接收者的机器上线后即可打开。";
+        when a machine of its sender or of its previous reader is online. After losing all your \
+        machines, open it with `nexus restore FILE --keys-only`.",
+        "此消息已加密，本机尚无其密钥。发送者或原接收者的机器上线后即可打开。\
+        如果你的机器已全部丢失，请用 `nexus restore FILE --keys-only` 打开。";
     text_lost = "This message is encrypted with a key that no machine of this cluster has. Only a \
         backup of its sender or its recipient can open it.",
         "此消息已加密，本集群中没有机器持有其密钥。只有发送者或接收者的备份能打开它。";

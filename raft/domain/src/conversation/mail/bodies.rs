@@ -22,7 +22,9 @@ use crate::protocol::sealed::Sealed;
 
 /// The text that is shown in place of a message that this node cannot open yet.
 pub const LOCKED: &str = "This message is encrypted, and this machine has no key for it yet. It \
-                          opens when a machine of its sender or of its previous reader is online.";
+                          opens when a machine of its sender or of its previous reader is online. \
+                          After losing all your machines, open it with \
+                          `nexus restore FILE --keys-only`.";
 /// The text that is shown in place of a message that no machine can open.
 pub const LOST: &str = "This message is encrypted with a key that no machine of this cluster has. \
                         Only a backup of its sender or its recipient can open it.";
