@@ -55,7 +55,9 @@ async fn second_shutdown_leaves_the_last_machine_able_to_write() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn vote_returns_to_the_chosen_machine_after_each_restart() {
-    let (mut desk, mut lap) = pair(&[]).await;
+    let mut desk = Node::bootstrap("desk").await;
+    let mut lap = Node::new("lap");
+    lap.join_as_colleague(&desk, &[]).await;
     assert!(lap.log().contains("Keep desk on"), "{}", lap.log());
     desk.terminate().await;
     desk.start(&[]).await;
