@@ -183,7 +183,7 @@ async fn token_sees_no_folder_of_an_unrelated_agent() {
     assert!(seen["peers"].to_string().contains("/src/app"), "{seen}");
 
     let token = client(&node, "ci").await;
-    let seen = call(&*token, &codex("s"), "peers", json!({})).await;
+    let seen = call(&token, &codex("s"), "peers", json!({})).await;
     let peers = seen["peers"].to_string();
     assert!(peers.contains(":ada") && !peers.contains("/src/app"), "{peers}");
 }

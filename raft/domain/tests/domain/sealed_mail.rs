@@ -33,7 +33,7 @@ impl Read for WithKey<'_> {
     }
 
     fn unseal(&self, sealed: &Sealed) -> Option<String> {
-        let text = String::from_utf8(sealed.bytes[OVERHEAD_BYTES..].to_vec()).unwrap();
+        let text = String::from_utf8(sealed.bytes.get(OVERHEAD_BYTES..)?.to_vec()).unwrap();
         (self.has_secret(&sealed.from) || self.has_secret(&sealed.to)).then_some(text)
     }
 
