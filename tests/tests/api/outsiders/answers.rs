@@ -58,7 +58,7 @@ pub(super) async fn request(request: RequestBuilder, mode: Mode) -> Answer {
     Answer { output, fault }
 }
 
-/// Opens a node's WebSocket, and returns its first messages.
+/// Opens a node's web socket, and returns its first messages.
 pub(super) fn websocket(http: &Http) -> Answer {
     let address = http.url().trim_start_matches("http://");
     let stream = TcpStream::connect(address).unwrap();
