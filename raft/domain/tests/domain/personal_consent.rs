@@ -252,7 +252,7 @@ fn agent_claims_a_colleagues_task_only_after_its_owner_has_agreed() {
     // A person's claim needs no other yes, and neither covers another task.
     owners.run(ANNA, claim(2));
     owners.refuse(WORKER, claim(3), "nexus access trust NAME");
-    owners.run(ANNA, trust_person(BEN));
+    owners.run(ALPHA, trust_person(BEN));
     owners.run(WORKER, claim(3));
 }
 
