@@ -53,10 +53,11 @@ async fn name_of_an_own_offline_agent_does_not_reach_a_colleague() {
     let [desk, lap, mini] = three_colleagues(["desk", "lap", "mini"]).await;
     start(&desk, "a").await;
     wait_for_field(&[&desk, &lap], "a", "name", "claude@app").await;
-    start(&lap, "b").await;
-    wait_for_field(&[&desk, &lap, &mini], "b", "address", "claude@app@lap").await;
     hook(&desk, "a", "SessionEnd", json!({})).await;
-    wait_for_field(&[&desk, &mini], "a", "status", "offline").await;
+    wait_for_field(&[&desk, &lap, &mini], "a", "status", "offline").await;
+    // The colleague's agent gets the freed name, without a number.
+    start(&lap, "b").await;
+    wait_for_field(&[&desk, &lap, &mini], "b", "name", "claude@app").await;
 
     let sender = codex("sender");
     let message = |to: &str| json!({"to": to, "text": "hello"});
