@@ -41,13 +41,26 @@ impl Desk {
 
     async fn with(settings: Value) -> Self {
         let home = Home::new();
+        let mut setup = home.setup();
+        setup.settings.as_object_mut().unwrap().extend(settings.as_object().unwrap().clone());
+        Self::start_in(home, setup).await
+    }
+
+    /// Starts a desk whose `HOME` is the session's folder. Otherwise that folder is in the real
+    /// `~/.cache`, where a guest can run only with a grant that names the folder.
+    async fn with_user_home() -> Self {
+        let home = Home::new();
+        let mut setup = home.setup();
+        setup.variables.push(("HOME".to_owned(), home.path().display().to_string()));
+        Self::start_in(home, setup).await
+    }
+
+    async fn start_in(home: Home, setup: Setup) -> Self {
         home.write_session(
             home.path(),
             "why does the kiln test flake",
             "It reads the clock **twice**.",
         );
-        let mut setup = home.setup();
-        setup.settings.as_object_mut().unwrap().extend(settings.as_object().unwrap().clone());
         let mut node = Node::with("desk", setup);
         node.start(&[]).await;
         Self { home, node }

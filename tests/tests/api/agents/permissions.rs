@@ -42,7 +42,8 @@ fn folder(desk: &Desk, name: &str) -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_permission_allows_only_its_own_actions() {
-    let (desk, sofa) = pair().await;
+    let desk = Desk::with_user_home().await;
+    let sofa = sofa(&desk.node).await;
     let (mut own, mut path) = start_run(&desk.node).await;
     // The letters: read, send, full mode, stop another's run, interrupt a turn, move.
     for (rights, may) in [
@@ -191,7 +192,8 @@ async fn permissions_apply_only_to_their_agents_and_folders() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn guest_cannot_escalate_through_its_agent_or_a_session() {
-    let (mut desk, sofa) = pair().await;
+    let mut desk = Desk::with_user_home().await;
+    let sofa = sofa(&desk.node).await;
     allow(&desk, &["read,send,stop"]).await;
     let (_, path) = start_run(&sofa).await;
     let session = text(&get(&sofa, &path).await["run"]["session_id"]);
