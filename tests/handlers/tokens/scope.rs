@@ -111,7 +111,7 @@ async fn token_sees_its_rooms_and_their_tasks_and_meetings_after_an_invitation()
         Vec::from_iter(listed["meetings"].as_array().unwrap().iter().map(|it| text(&it["id"])))
     };
     assert_eq!(meetings().await, [MARK]);
-    call(&node, &pia(), "invite", json!({"meetingId": meeting, "with": ["ci"]})).await;
+    call(&node, &pia(), "invite_to_meeting", json!({"meetingId": meeting, "with": ["ci"]})).await;
     assert_eq!(meetings().await, [meeting.as_str(), MARK]);
     call(&ci, &agent, "read_messages", json!({"meetingId": meeting, "latest": true})).await;
 }
