@@ -175,7 +175,7 @@ impl Mentions {
             self.context.cluster.read_local(|view| chat::after(view, &mention.room, before, 1));
         let message = found.map_err(errors::read_failed)?.pop();
         let action = Action {
-            cause: Cause::Mention { may_edit },
+            cause: Cause::Mention { message: mention.message, may_edit },
             name: &mention.profile,
             message: message.as_ref().map_or("", |message| &message.text),
             by: &mention.by,

@@ -168,7 +168,7 @@ impl Replies {
                 Place { agent, folder: Some(folder) }
             }
         };
-        Box::pin(self.requests.obtain(action, &place)).await
+        Box::pin(self.requests.obtain(room, action, &place)).await
     }
 
     fn requester<'a>(&self, machines: &[NodeId], by: &'a str) -> Requester<'a> {

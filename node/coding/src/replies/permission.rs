@@ -12,7 +12,8 @@ use nexus_contract::agents::AgentKind;
 use nexus_contract::approvals::{ACTION_SESSION, ACTION_TOOL};
 use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, Reason};
-use nexus_domain::{Command, NodeId, people};
+use nexus_domain::command::Room;
+use nexus_domain::{Command, NodeId, people, profiles};
 use nexus_node_core::Context;
 use serde_json::json;
 use tokio::sync::Semaphore;
@@ -38,8 +39,8 @@ const OPEN_MAX: usize = 16;
 pub(crate) enum Cause<'a> {
     /// An invitation, announced by this message.
     Invitation { meeting: &'a str, topic: &'a str, member: &'a str, message: u64 },
-    /// One mention, after which a profile may edit files.
-    Mention { may_edit: bool },
+    /// One mention in this message, after which a profile may edit files.
+    Mention { message: u64, may_edit: bool },
 }
 
 /// An answer that may need a person's permission.
@@ -89,6 +90,7 @@ impl ActionRequests {
     /// Returns the permission that a person has given for an action; `None` if grants cover it.
     pub(super) async fn obtain(
         &self,
+        room: &Room,
         action: &Action<'_>,
         place: &Place,
     ) -> Result<Option<Terms>, ApiError> {
@@ -112,7 +114,7 @@ impl ActionRequests {
                     || self.control.has_denied(node)
                     || self.lacking_machine(action, place).is_none()
             };
-            let Some(is_allowed) = self.ask(action, place, &there, is_over).await? else {
+            let Some(is_allowed) = self.ask(room, action, place, &there, is_over).await? else {
                 // The start of the run checks the grants, and says what is missing.
                 return Ok(None);
             };
@@ -141,9 +143,20 @@ impl ActionRequests {
         })
     }
 
+    /// Returns whether the room knows of the wait. A node asks again after each restart.
+    fn has_told(&self, room: &Room, action: &Action<'_>) -> bool {
+        let (Cause::Invitation { message, .. } | Cause::Mention { message, .. }) = action.cause;
+        let cluster = &self.context.cluster;
+        let found = cluster.read_local(|view| {
+            profiles::has_permission_notice(view, room, message, cluster.node(), action.name)
+        });
+        found.unwrap_or(false)
+    }
+
     /// Returns a person's answer; `None` once the request is no longer needed.
     async fn ask(
         &self,
+        room: &Room,
         action: &Action<'_>,
         place: &Place,
         machine: &str,
@@ -153,7 +166,9 @@ impl ActionRequests {
         let by = cluster.read_local(|view| people::name_of(view, action.by));
         let prompt =
             prompt(action, place, &format!("{} on {machine}", by.map_err(ApiError::internal)?));
-        propose_while(cluster, action.notice.clone(), action.is_needed).await;
+        if !self.has_told(room, action) {
+            propose_while(cluster, action.notice.clone(), action.is_needed).await;
+        }
         let forwarder = PromptForwarder(Arc::downgrade(&self.approvals));
         let answered = async {
             loop {
@@ -192,7 +207,7 @@ fn prompt(action: &Action<'_>, place: &Place, sender: &str) -> ApprovalPrompt {
         Cause::Mention { .. } => format!("Let {name} answer a message from {sender}?"),
     };
     let effect = match (&action.cause, &place.folder) {
-        (Cause::Mention { may_edit: true }, Some(folder)) => format!(
+        (Cause::Mention { may_edit: true, .. }, Some(folder)) => format!(
             "It runs once. It can read and edit the files in {folder}. Every machine can read its \
              answer. A yes grants nothing else."
         ),

@@ -23,7 +23,9 @@ use crate::kernel::store::{Direction, Fault, Read};
 use crate::protocol::command::profiles::ProfileSettings;
 use crate::protocol::rejection::Rejection;
 
-pub use crate::conversation::profiles::mentions::{Mention, mention, unanswered};
+pub use crate::conversation::profiles::mentions::{
+    Mention, has_permission_notice, mention, unanswered,
+};
 pub(crate) use crate::conversation::profiles::mentions::{
     Sender, awaiting_permission, enqueue, expire, is_guest, refusal,
 };

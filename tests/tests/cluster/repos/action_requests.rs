@@ -71,6 +71,8 @@ async fn yes_lets_a_profile_answer_in_one_meeting_and_grants_nothing() {
     wait_for_output(desk, &show, "it needs approval to continue").await;
     assert_has(&answer(lap, "yes").await, "critic may answer");
     wait_for_output(desk, &show, "Use Redis.").await;
+    let shown = desk.nexus(&show).await;
+    assert_eq!(shown.matches("critic answers once a person").count(), 1, "{shown}");
 
     let grants = lap.node.http().get("/api/coding/grants").await.unwrap();
     assert_eq!(grants, json!({"grants": [], "requests": []}));

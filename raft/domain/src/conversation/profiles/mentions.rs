@@ -319,8 +319,28 @@ pub(crate) fn await_permission(context: &mut Context<'_>, id: u64) -> Result<(),
 
 /// Returns the notice that an agent of the proposing machine waits for permission.
 pub(crate) fn awaiting_permission(context: &Context<'_>, name: &str) -> Result<String, Fault> {
-    let machine = cluster::display_name(context.state, context.node)?;
+    permission_notice(context.state, context.node, name)
+}
+
+fn permission_notice(state: &dyn Read, node: NodeId, name: &str) -> Result<String, Fault> {
+    let machine = cluster::display_name(state, node)?;
     Ok(format!("{name} answers once a person on {machine} allows it in their Inbox."))
+}
+
+/// Returns whether the page of messages after `since` says that an agent waits for permission.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn has_permission_notice(
+    state: &dyn Read,
+    room: &Room,
+    since: u64,
+    node: NodeId,
+    name: &str,
+) -> Result<bool, Fault> {
+    let notice = permission_notice(state, node, name)?;
+    let messages = chat::after(state, room, since, usize::MAX)?;
+    Ok(messages.iter().any(|message| message.from == chat::CLUSTER && message.text == notice))
 }
 
 /// Gives up all mentions of a profile.
