@@ -79,6 +79,15 @@ impl Executor {
         self
     }
 
+    /// Returns the same place with downloads that the owner's own tasks never use.
+    #[must_use]
+    pub fn for_colleagues(mut self) -> Self {
+        if let Self::Sandbox(sandbox) = &mut self {
+            sandbox.downloads = sandbox.downloads.of_colleagues();
+        }
+        self
+    }
+
     /// Returns a redactor for the stored secrets, and the passed variables that look like secrets.
     pub(crate) fn redactor(&self) -> Redactor {
         let names: Vec<&String> = match self {

@@ -4,7 +4,7 @@
 //! the author.
 
 use nexus_contract::audit::AuditEntry;
-use nexus_domain::{NodeId, TaskId, tasks};
+use nexus_domain::{NodeId, TaskId, ownership, tasks};
 use nexus_node_core::machines::Machines;
 use nexus_raft::Cluster;
 
@@ -25,6 +25,15 @@ impl Author {
         let ledger = found.and_then(|task| task.workflow?.consent);
         let nodes = Vec::from_iter(ledger.iter().flat_map(|ledger| ledger.authors()));
         Self { id: id.to_owned(), machine: other_machines(cluster, &nodes), nodes }
+    }
+
+    /// Returns whether another person's machine is among the authors, or that cannot be read.
+    pub(crate) fn includes_other_person(&self, cluster: &Cluster) -> bool {
+        let own = cluster.node();
+        self.nodes.iter().filter(|node| **node != own).any(|node| {
+            let is_own = cluster.read_local(|view| ownership::have_same_owner(view, own, *node));
+            !is_own.unwrap_or(false)
+        })
     }
 
     /// Puts the author in place of an entry's sender.

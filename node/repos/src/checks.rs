@@ -465,6 +465,7 @@ impl Checks {
             let delete = move || {
                 let _slots = slots;
                 let deleted = downloads.delete().and(downloads.of_checks().delete());
+                let deleted = deleted.and(downloads.of_colleagues().delete());
                 if let Err(error) = deleted.and(remove_folder(&folder)) {
                     tracing::warn!(%error, "cannot delete {}", folder.display());
                 }

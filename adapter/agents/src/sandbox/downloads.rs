@@ -3,6 +3,7 @@
 //! They hold only what a tool has downloaded, or has stored under a hash of its inputs. Everything
 //! else, such as Poetry's environments, stays in the workspace's own home and goes with it. Agents
 //! and checks each have their own set, because an agent may patch a dependency where it finds it.
+//! For the same reason, work for other people has a third set.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -50,6 +51,8 @@ const MAVEN_INSTALLED: &str = "maven-metadata-local.xml";
 const MAVEN_FAILED: &str = "lastUpdated";
 /// The name of the checks' set, beside that of the agents.
 const OF_CHECKS: &str = "check-caches";
+/// The name of the set of other people's tasks, and of previews.
+const OF_COLLEAGUES: &str = "colleague-caches";
 /// The file that marks a set with which commands have passed.
 const PASSED: &str = "passed";
 /// The files with which cargo locks its downloads.
@@ -72,6 +75,12 @@ impl Downloads {
     #[must_use]
     pub fn of_checks(&self) -> Self {
         Self(self.0.with_file_name(OF_CHECKS))
+    }
+
+    /// Returns the set of work for other people, given that of the owner's agents.
+    #[must_use]
+    pub fn of_colleagues(&self) -> Self {
+        Self(self.0.with_file_name(OF_COLLEAGUES))
     }
 
     /// Returns a set that may take this one's place.

@@ -253,6 +253,10 @@ impl RunIsolation {
         start: impl FnOnce(RunRequest) -> Result<Run, ApiError>,
     ) -> Result<Run, ApiError> {
         sandbox.sandbox.is_for_other_person = audience.is_other_person;
+        if audience.is_other_person {
+            sandbox.sandbox.downloads = sandbox.sandbox.downloads.of_colleagues();
+        }
+
         let folder = sandbox.folder.clone();
         let resumes = request.session_id.as_deref().map(|id| session_key(request.agent, id));
         let token = agent_tokens::issue_for_run(

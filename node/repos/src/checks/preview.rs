@@ -112,7 +112,8 @@ impl Checks {
         }
     }
 
-    /// It uses the agents' downloads, because those of checks must not outlast a turn.
+    /// It uses the downloads of colleagues, because they may run code in a preview. Those of checks
+    /// must not outlast a turn.
     async fn set_up_preview(
         &self,
         job: &PreviewJob,
@@ -124,6 +125,7 @@ impl Checks {
         let executor @ Executor::Sandbox(_) = self.executor(repo, None, false).await? else {
             return Err(no_sandbox());
         };
+        let executor = executor.for_colleagues();
         let workspace = self.workspace(repo, job.slot.clone()).await?.with_executor(executor);
         let setup = Commands { check: None, ..job.commands.clone() };
         let checkout = workspace.check_out(commit, &setup).await?;

@@ -75,6 +75,24 @@ async fn colleagues_head_runs_or_reaches_origin_only_with_consent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn colleagues_task_writes_no_download_of_the_owners_tasks() {
+    let team = team_with_worker(&["--sandbox", "--setup=touch ~/.npm/changed"]).await;
+    let lap = &team.machines[LAP];
+    team.add_plain_task("Cart", &[]).await;
+    let (request, _) = lap.node.wait_for_consent_request("task").await;
+    lap.nexus(&["access", "consent", &request]).await;
+
+    let found = wait::until("the task's setup", TIMEOUT, async || {
+        let mut search = std::process::Command::new("find");
+        search.arg(lap.node.data()).args(["-path", "*caches/npm/changed"]);
+        let found = nexus_tests::command::run(search).await.stdout;
+        if found.contains("/colleague-caches/") { Ok(found) } else { Err(found) }
+    })
+    .await;
+    assert!(!found.contains("/caches/"), "{found}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn colleagues_task_asks_in_a_sandbox_too() {
     let team = team_with_worker(&["--sandbox"]).await;
     let lap = &team.machines[LAP];

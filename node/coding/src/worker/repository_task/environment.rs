@@ -12,6 +12,7 @@ use nexus_domain::limits::team::LONG_TEXT_CHARS_MAX;
 use nexus_node_repos::{Commands, blocking, is_configuring, refused_hosts_note, target_of};
 
 use super::RepositoryTasks;
+use crate::authors::Author;
 use crate::worker::attempt::{Attempt, TaskError};
 use crate::worker::{attachments, prompt};
 
@@ -55,7 +56,19 @@ impl RepositoryTasks {
         repo: &RepoId,
     ) -> Result<Executor, TaskError> {
         let choose = self.repos.checks.executor(repo, attempt.image(), false);
-        Ok(self.steps.while_assigned(attempt, choose).await??)
+        let executor = self.steps.while_assigned(attempt, choose).await??;
+        Ok(self.with_agents_downloads(attempt, executor))
+    }
+
+    /// Gives the task's commands the same downloads as its agent.
+    pub(super) fn with_agents_downloads(&self, attempt: &Attempt, executor: Executor) -> Executor {
+        if self.is_for_other_person(attempt) { executor.for_colleagues() } else { executor }
+    }
+
+    fn is_for_other_person(&self, attempt: &Attempt) -> bool {
+        let cluster = &self.context.cluster;
+        let task = &attempt.assignment.task;
+        Author::of_task(cluster, task.id, &task.created_by).includes_other_person(cluster)
     }
 
     /// Prepares the workspace for the agent's place, and returns it.
@@ -129,7 +142,10 @@ impl RepositoryTasks {
             is_target_red = !self.fenced(attempt, &fence, Box::pin(retry)).await??;
             if !is_target_red && !has_work {
                 // The same files pass with the downloads of checks.
-                let damaged = self.repos.environments.downloads(repo);
+                let mut damaged = self.repos.environments.downloads(repo);
+                if self.is_for_other_person(attempt) {
+                    damaged = damaged.of_colleagues();
+                }
                 let empty = move || {
                     let emptied = damaged.replace(None);
                     emptied.map_err(|source| GitError::File { path: damaged.0, source })

@@ -211,6 +211,7 @@ impl RepositoryTasks {
         }
         let head = self.head(attempt, repo).await?;
         let executor = self.repos.environments.executor(repo, attempt.image()).await?;
+        let executor = self.with_agents_downloads(attempt, executor);
         let message = self.stored_message(attempt)?;
         attempt.require_consent(&self.repos.gate)?;
         let own = workspace.clone().with_executor(executor).with_target(attempt.branch());
