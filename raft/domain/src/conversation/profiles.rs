@@ -1,8 +1,7 @@
 //! Profiles: names for an agent with its model, instructions and image.
 //!
-//! Any machine can claim to be any person, and so change any profile. The log therefore records
-//! which machines wrote a profile and which trust it, and each machine decides by its own grants
-//! whether it runs one.
+//! A colleague can change any profile. The log therefore records which machines wrote a profile and
+//! which trust it, and each machine decides by its own grants whether it runs one.
 //!
 //! `mentions` starts a profile in a room. `work/profile_commands.rs` adds and changes profiles, and
 //! `work/tasks` has the profiles of tasks and the first review.
