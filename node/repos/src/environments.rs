@@ -261,7 +261,7 @@ impl Environments {
         })
     }
 
-    /// Returns the downloads that a repository's agents share.
+    /// Returns the downloads that the owner's tasks in a repository share.
     pub fn downloads(&self, repo: &RepoId) -> Downloads {
         Downloads(self.folder(repo).join("caches"))
     }
