@@ -132,7 +132,9 @@ impl<'a> Channel<'a> {
         let Notifier { context, agents, .. } = self.notifier;
         let mut targets = self.notifier.all_targets()?.into_iter();
         let Some(target) = targets.find(|target| target.id() == self.id) else { return Ok(None) };
-        if matches!(&target, Target::Webhook(webhook) if !self.notifier.may_send(webhook)) {
+        if let Target::Webhook(webhook) = &target
+            && !self.notifier.may_send(webhook)?
+        {
             return Ok(None);
         }
         let inbox = Inbox::load(context, &agents.approver, self.person, Detail::ItemsOnly).await?;

@@ -244,18 +244,22 @@ impl Notifier {
     /// Makes one attempt to send a notification.
     pub(crate) async fn send(&self, target: &Target, notice: &Notice) -> Result<(), Failure> {
         match target {
-            Target::Webhook(it) if !self.may_send(it) => Err(Failure::permanent(NO_SENDER)),
-            Target::Webhook(it) => webhook::send(&self.context.jobs, &it.webhook, notice).await,
+            Target::Webhook(it) => {
+                if !self.may_send(it).map_err(|error| Failure::transient(&error.to_string()))? {
+                    return Err(Failure::permanent(NO_SENDER));
+                }
+                webhook::send(&self.context.jobs, &it.webhook, notice).await
+            }
             Target::Command(it) => Box::pin(command::send(&it.command, notice)).await,
             Target::Desktop { .. } => self.connect_desktop().await?.send(notice).await,
         }
     }
 
     /// Returns whether this machine sends to a webhook, and can read its URL.
-    pub(crate) fn may_send(&self, target: &notifications::Target) -> bool {
+    pub(crate) fn may_send(&self, target: &notifications::Target) -> Result<bool, ApiError> {
         let cluster = &self.context.cluster;
         let read = cluster.read_local(|view| notifications::may_send(view, cluster.node(), target));
-        read.unwrap_or(false) && !target.webhook.url.0.is_empty()
+        Ok(read.map_err(errors::read_failed)? && !target.webhook.url.0.is_empty())
     }
 
     /// Returns the style of a target's notifications.
