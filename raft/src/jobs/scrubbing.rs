@@ -23,18 +23,31 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
     let mut previous = 0;
+    // The purge is the last step that has to be done, so after a restart it is the record of all.
+    // It is not read again, because an ordinary purge follows any snapshot, such as a backup's.
+    let mut scrubbed = purged(&core);
     loop {
         tokio::time::sleep_until(nexus_rt::next_aligned_tick(QUIET_TIME)).await;
         let Ok((until, texts)) = core.state.query(|view| plain_remains(view)) else { continue };
         let is_quiet = std::mem::replace(&mut previous, until) == until;
-        // The purge is the last step that has to be done, so it is the record of all.
-        if is_quiet
-            && purged(&core) < until
-            && let Err(error) = scrub(&core, texts).await
-        {
-            tracing::warn!("the files still have plain direct messages: {error}");
+        if !is_quiet || scrubbed >= until || !can_replace_snapshot(&core) {
+            continue;
+        }
+
+        match scrub(&core, texts).await {
+            Ok(()) => {
+                scrubbed = purged(&core);
+                tracing::info!("removed the plain direct messages from the files");
+            }
+            Err(error) => tracing::warn!("the files still have plain direct messages: {error}"),
         }
     }
+}
+
+/// Returns whether an entry follows the newest snapshot. Otherwise, that snapshot would be kept.
+fn can_replace_snapshot(core: &Core) -> bool {
+    let newest = core.snapshots.newest_folder();
+    newest.is_none_or(|folder| folder.manifest().index() < core.applied())
 }
 
 fn purged(core: &Core) -> u64 {
