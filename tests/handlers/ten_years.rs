@@ -29,10 +29,10 @@ const RATIO_MAX: f64 = 2.0;
 const INDEX_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// The interval between the searches that wait for them.
 const INDEX_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The time without a log entry after which the history's direct messages count as encrypted.
-const QUIET_TIME: Duration = Duration::from_secs(5);
-/// The time that a node then needs to rewrite its files, which it begins within a minute.
-const SCRUB_TIME: Duration = Duration::from_secs(120);
+/// The interval between the checks for the end of the encryption.
+const SCRUB_POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// The line that a node logs once its files have only encrypted direct messages.
+const SCRUBBED: &str = "removed the plain direct messages from the files";
 
 /// A measured request. `{task}` stands for a finished task in the middle of the history.
 #[derive(Clone, Copy, Debug)]
@@ -127,13 +127,15 @@ impl Cluster {
 
     /// Waits until the node has encrypted the history's direct messages, which are plain text.
     async fn wait_for_encryption(&self) {
-        let applied =
-            async || self.node.http().get("/api/cluster").await.unwrap()["applied"].as_u64();
         wait::until("the end of the encryption", INDEX_TIMEOUT, async || {
-            let before = applied().await.unwrap();
-            tokio::time::sleep(QUIET_TIME).await;
-            let after = applied().await.unwrap();
-            if after == before { Ok(()) } else { Err(format!("entry {after} is new")) }
+            if self.node.log().contains(SCRUBBED) {
+                return Ok(());
+            }
+            // The node rewrites its files only if an entry follows its newest snapshot.
+            let post = json!({"meetingId": "dev", "message": "news"});
+            self.call_as_person("send_message", post).await;
+            tokio::time::sleep(SCRUB_POLL_INTERVAL).await;
+            Err("the node has not rewritten its files")
         })
         .await;
     }
@@ -273,7 +275,6 @@ async fn measure_ten_years() {
     for cluster in &clusters {
         cluster.wait_for_encryption().await;
     }
-    tokio::time::sleep(SCRUB_TIME).await;
 
     let mut failed = Box::pin(compare(&clusters, EVERYDAY, rounds)).await;
 
