@@ -1,5 +1,7 @@
 //! A person's machine: a node, and a home folder in which their commands run.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use nexus_tests::agent::Home;
@@ -34,6 +36,13 @@ impl Machine {
 
     fn new(owner: &str) -> Self {
         let home = Home::new();
+        // No command may reach the host's service manager.
+        for manager in ["bin/systemctl", "bin/launchctl"] {
+            let program = home.path().join(manager);
+            std::fs::write(&program, "#!/bin/sh\nexit 1\n").unwrap();
+            std::fs::set_permissions(program, Permissions::from_mode(0o755)).unwrap();
+        }
+
         let mut setup = home.setup();
         setup.variables = environment(owner, &home);
         let node = Node::with(&format!("{owner}-desk"), setup);
@@ -79,5 +88,7 @@ pub(super) fn environment(user: &str, home: &Home) -> Vec<(String, String)> {
     let mut variables = home.setup().variables;
     variables.push(("USER".to_owned(), user.to_owned()));
     variables.push(("HOME".to_owned(), home.path().display().to_string()));
+    let config = home.path().join(".config");
+    variables.push(("XDG_CONFIG_HOME".to_owned(), config.display().to_string()));
     variables
 }

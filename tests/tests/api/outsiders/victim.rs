@@ -55,7 +55,10 @@ impl<'a> Victim<'a> {
         let folder = shop.display().to_string();
         agent::repository(&shop).await;
         let commit = agent::git(&shop, &["rev-parse", "HEAD"]).await;
-        machine.nexus(&["repo", "add", &folder, "--name", "shop"]).await;
+        // A worker would take the task before she can claim it.
+        machine.nexus(&["repo", "add", &folder, "--name", "shop", "--max-agents", "0"]).await;
+        let submitted = Box::pin(submit_task(machine, &shop)).await;
+        machine.nexus(&["repo", "add", &folder, "--name", "shop", "--max-agents", "1"]).await;
         machine.nexus(&["access", "allow", "bob-desk", "read,send", "--folder", &folder]).await;
 
         let webhook = Webhook::start(&[]).await;
@@ -81,12 +84,15 @@ impl<'a> Victim<'a> {
             ("RUN", text(&run["id"])),
             ("FOLDER", folder),
             ("COMMIT", commit.trim().to_owned()),
+            ("SUBMITTED", submitted),
             ("WEBHOOK", text(&added["target"]["id"])),
             ("BROWSER", text(&browsers["browsers"][0]["id"])),
             ("COOKIE", browser.cookie),
             ("COOKIE_PATH", browser.base.replace(machine.node.http().url(), "")),
             ("LOGIN_KEY", link.trim().rsplit('/').next().unwrap().to_owned()),
             ("INVITE", text(&invite["id"])),
+            ("INVITE_CODE", text(&invite["code"])),
+            ("SEED", text(&invite["addresses"][0])),
         ]);
         Self { machine, variables, webhook }
     }
@@ -283,6 +289,23 @@ impl Snapshot {
         changes.extend(self.state.difference(&before.state).map(|it| format!("ann got: {it}")));
         changes
     }
+}
+
+/// Submits a commit of Ann's clone as the result of a new task, and returns the task's id.
+async fn submit_task(ann: &Machine, clone: &Path) -> String {
+    let add = ["task", "add", "Add a cart", "-c", "it works", "--project", "shop", "--json"];
+    let id = text(&ann.nexus(&add).await.json()["task_id"]);
+    ann.nexus(&["task", "claim", &id]).await;
+
+    agent::git(clone, &["checkout", "--quiet", "--detach"]).await;
+    std::fs::write(clone.join("cart.txt"), "a cart\n").unwrap();
+    agent::git(clone, &["add", "cart.txt"]).await;
+    agent::git(clone, &["commit", "-m", "Add a cart"]).await;
+    agent::git(clone, &["push", "nexus", &format!("HEAD:refs/heads/task/{id}")]).await;
+    agent::git(clone, &["checkout", "--quiet", "-"]).await;
+
+    ann.nexus(&["task", "submit", &id, "--file", "cart.txt", "--output", "3 passed"]).await;
+    id
 }
 
 /// Adds each object within a JSON value whose author is Ann or one of her agents.
