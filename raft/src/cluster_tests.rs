@@ -18,6 +18,7 @@ mod reads;
 mod recovery;
 mod renewal;
 mod retention;
+mod scrubbing;
 mod second_copy;
 mod shutdown;
 mod signers;

@@ -24,6 +24,9 @@ pub struct Timings {
     pub forge_poll: Duration,
     /// The time after which a push or fetch of the merge queue becomes an alert.
     pub stuck_transfer: Duration,
+    /// The time without newly sealed texts after which a node rewrites its files, so that a long
+    /// migration does that only once. With any test speed, it starts from two seconds.
+    pub scrub_quiet_time: Duration,
 }
 
 impl Timings {
@@ -51,6 +54,7 @@ impl Timings {
             checkpoint_interval: seconds(30),
             forge_poll: seconds(if test_speed.is_some() { 1 } else { 30 }),
             stuck_transfer: seconds(60),
+            scrub_quiet_time: seconds(if test_speed.is_some() { 2 } else { 30 }),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Removes the plain texts of direct messages from this node's files, after they were sealed.
+//! Removes plain direct messages and webhook URLs from this node's files, after they were sealed.
 //!
 //! RocksDB keeps a replaced row until a compaction, the newest snapshot links the old files, and
 //! the log keeps its entries for lagging members. Those members get a snapshot instead.
@@ -8,13 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_domain::mail::resealing::plain_remains;
+use nexus_domain::notifications;
+use nexus_rt::Timings;
 use tokio::time::Instant;
 
 use crate::core::Core;
 
-/// The time without newly sealed texts after which the files are rewritten, so that a long
-/// migration does that only once.
-const QUIET_TIME: Duration = Duration::from_secs(30);
+/// The file in `local/` with the index of the last sealing entry after which the files were
+/// rewritten. A purged log does not show that, because the log is purged for other reasons too.
+const SCRUBBED_FILE: &str = "scrubbed";
 /// The time to wait for openraft to purge the log.
 const PURGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The poll interval during that wait.
@@ -22,21 +24,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
+    let quiet_time = if cfg!(test) { POLL_INTERVAL } else { Timings::get().scrub_quiet_time };
+    let mut scrubbed: u64 = core.peers.local().read(SCRUBBED_FILE);
     let mut previous = 0;
-    // The purge is the last step that has to be done, so after a restart it is the record of all.
-    // It is not read again, because an ordinary purge follows any snapshot, such as a backup's.
-    let mut scrubbed = purged(&core);
     loop {
-        tokio::time::sleep_until(nexus_rt::next_aligned_tick(QUIET_TIME)).await;
+        tokio::time::sleep_until(nexus_rt::next_aligned_tick(quiet_time)).await;
         let Ok((until, texts)) = core.state.query(|view| plain_remains(view)) else { continue };
         let is_quiet = std::mem::replace(&mut previous, until) == until;
         if !is_quiet || scrubbed >= until || !can_replace_snapshot(&core) {
             continue;
         }
 
-        match scrub(&core, texts).await {
+        match scrub(&core, until, texts).await {
             Ok(()) => {
-                scrubbed = purged(&core);
+                scrubbed = until;
                 tracing::info!("removed the plain direct messages from the files");
             }
             Err(error) => tracing::warn!("the files still have plain direct messages: {error}"),
@@ -54,11 +55,13 @@ fn purged(core: &Core) -> u64 {
     core.log.purged().map_or(0, |id| id.index)
 }
 
-async fn scrub(core: &Core, texts: nexus_domain::KeyRange) -> io::Result<()> {
+async fn scrub(core: &Core, until: u64, texts: nexus_domain::KeyRange) -> io::Result<()> {
     let generation = core.state.current();
     let compact = move || {
         generation.flush().map_err(io::Error::other)?;
-        generation.compact_range(Some(&texts.start), texts.end.as_ref());
+        for keys in [texts, notifications::target_keys()] {
+            generation.compact_range(Some(&keys.start), keys.end.as_ref());
+        }
         Ok::<(), io::Error>(())
     };
     core.jobs.blocking("state compaction", compact).await.map_err(io::Error::other)??;
@@ -67,10 +70,18 @@ async fn scrub(core: &Core, texts: nexus_domain::KeyRange) -> io::Result<()> {
     let upto = snapshot.ok_or_else(|| io::Error::other("no snapshot was made"))?.manifest().index();
     core.raft().trigger().purge_log(upto).await.map_err(io::Error::other)?;
     let since = Instant::now();
-    while purged(core) < upto && since.elapsed() < PURGE_TIMEOUT {
+    while purged(core) < upto {
+        if since.elapsed() >= PURGE_TIMEOUT {
+            return Err(io::Error::other("the log was not purged"));
+        }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 
     let log = core.log.clone();
-    core.jobs.blocking("log compaction", move || log.compact()).await.map_err(io::Error::other)
+    let local = core.peers.local().clone();
+    let finish = move || {
+        log.compact();
+        local.write(SCRUBBED_FILE, &until)
+    };
+    core.jobs.blocking("log compaction", finish).await.map_err(io::Error::other)?
 }

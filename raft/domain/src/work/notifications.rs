@@ -14,9 +14,9 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use crate::cluster::{self, keys};
-use crate::conversation::{conversations, ownership, people};
+use crate::conversation::{conversations, mail, ownership, people};
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::store::{Direction, Fault, Read, Store};
+use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::kernel::tables::{Table, TableId};
 use crate::kernel::tally;
 use crate::protocol::command::notifications::{NotificationCommand, Webhook};
@@ -173,6 +173,12 @@ pub fn awaiting_seal(state: &dyn Read, node: NodeId) -> Result<Vec<Target>, Faul
         }
     }
     Ok(found)
+}
+
+/// Returns the keys of all webhooks, whose earlier rows may have plain URLs.
+#[must_use]
+pub fn target_keys() -> KeyRange {
+    NOTIFICATION_TARGETS.all()
 }
 
 /// Returns the deliveries of a webhook.
@@ -396,6 +402,7 @@ fn seal(context: &mut Context<'_>, id: u64, url: &Sealed) -> Result<(), CommandE
     target.webhook.url.0.clear();
     target.webhook.sealed_url = Some(url.clone());
     NOTIFICATION_TARGETS.put(context.state, id, &target)?;
+    mail::resealing::note_replaced_text(context)?;
     context.events.push(Event::Team);
     Ok(())
 }

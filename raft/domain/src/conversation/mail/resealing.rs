@@ -359,6 +359,13 @@ pub fn next_batch(state: &dyn Read, sealer: &str, after: u64) -> Result<Batch, F
     Ok(batch)
 }
 
+/// Records that this entry has replaced a plain text outside of mail, so that nodes rewrite their
+/// files.
+pub(crate) fn note_replaced_text(context: &mut Context<'_>) -> Result<(), Fault> {
+    let totals = MAIL_TOTALS.get(context.state, ())?.unwrap_or_default();
+    MAIL_TOTALS.put(context.state, (), &MailTotals { plain_until: context.index, ..totals })
+}
+
 /// Returns the index of the last entry that has replaced a plain text, and the keys of all texts.
 /// Files that were written before that entry may still have plain texts.
 ///
