@@ -1,7 +1,6 @@
 //! The direct messages of colleagues: only the machines of both sides can read them.
 
 use std::fs;
-use std::path::Path;
 
 use nexus_domain::command::MailCommand;
 use nexus_domain::{Actor, Command, mail};
@@ -9,19 +8,12 @@ use nexus_raft::Request;
 use nexus_tests::api::mail::register;
 use nexus_tests::api::{call, codex, texts};
 use nexus_tests::call::Caller;
+use nexus_tests::files::has_text;
 use nexus_tests::process::TIMEOUT;
 use nexus_tests::wait;
 use serde_json::json;
 
 use crate::node::{Node, converge, three_colleagues};
-
-/// Returns whether a file in or below a folder has a text.
-fn has_text(folder: &Path, text: &str) -> bool {
-    fs::read_dir(folder).into_iter().flatten().flatten().any(|entry| {
-        let bytes = fs::read(entry.path()).unwrap_or_default();
-        bytes.windows(text.len()).any(|it| it == text.as_bytes()) || has_text(&entry.path(), text)
-    })
-}
 
 /// Returns the texts of all messages, as a node can read them.
 fn stored_texts(node: &Node) -> Vec<String> {

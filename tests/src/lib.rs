@@ -18,6 +18,7 @@ pub mod containers;
 #[cfg(target_os = "linux")]
 pub mod desktop;
 pub mod disk;
+pub mod files;
 pub mod gitea;
 pub mod github;
 pub mod gitlab;

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use nexus_tests::files::has_text;
 use nexus_tests::process::{Node, TIMEOUT, converge};
 use nexus_tests::webhook::{SECRET, Webhook};
 use nexus_tests::{command, wait};
@@ -14,16 +15,6 @@ fn secrets(node: &Node) -> Vec<String> {
     let file = std::fs::read(node.data().join(KEY_FILE)).unwrap();
     let mut file: Value = serde_json::from_slice(&file).unwrap();
     serde_json::from_value(file["people"].take()).unwrap()
-}
-
-/// Returns whether a file, or any file below a folder, has a text.
-fn has_text(path: &Path, text: &str) -> bool {
-    if let Ok(entries) = std::fs::read_dir(path) {
-        return entries.flatten().any(|entry| has_text(&entry.path(), text));
-    }
-    // A running node deletes files.
-    let bytes = if path.is_file() { std::fs::read(path).unwrap_or_default() } else { Vec::new() };
-    bytes.windows(text.len()).any(|part| part == text.as_bytes())
 }
 
 /// Returns whether a machine can send to its owner's first webhook.

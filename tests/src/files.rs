@@ -1,0 +1,13 @@
+//! Searches the raw bytes of files, as a person with access to a disk could.
+
+use std::path::Path;
+
+/// Returns whether a file, or any file below a folder, has a text.
+pub fn has_text(path: &Path, text: &str) -> bool {
+    if let Ok(entries) = std::fs::read_dir(path) {
+        return entries.flatten().any(|entry| has_text(&entry.path(), text));
+    }
+    // A running node deletes files.
+    let bytes = if path.is_file() { std::fs::read(path).unwrap_or_default() } else { Vec::new() };
+    bytes.windows(text.len()).any(|part| part == text.as_bytes())
+}
