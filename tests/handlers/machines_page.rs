@@ -35,6 +35,23 @@ async fn wait_for_link(node: &Node, name: &str, is_good: impl Fn(&Value) -> bool
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn invite_dialog_states_the_four_rules() {
+    let node = Node::bootstrap("desk").await;
+    let (_status, page) = sign_in(&node, "ann").await.get("/machines").await;
+    let (_before, rest) = page.split_once("id=\"invite\" popover").unwrap();
+    let (dialog, _after) = rest.split_once("Create an invite</button>").unwrap();
+
+    for rule in [
+        "You act only from your own machines.",
+        "can be read only on the machines of the people concerned",
+        "needs your yes before it spends your tokens",
+        "A grant reaches only what it names.",
+    ] {
+        assert!(dialog.contains(rule), "{rule}: {dialog}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn single_machine_has_no_link_and_no_election() {
     let node = Node::bootstrap("desk").await;
     let page = wait_for_page(&sign_in(&node, "ann").await, &["1 machine online", "Leader"]).await;

@@ -2,8 +2,9 @@
 
 use std::fs;
 
-use nexus_domain::command::MailCommand;
-use nexus_domain::{Actor, Command, mail};
+use nexus_domain::command::agents::{Grantee, Level};
+use nexus_domain::command::{AgentCommand, MailCommand};
+use nexus_domain::{Actor, Command, cluster, mail};
 use nexus_raft::Request;
 use nexus_tests::api::mail::register;
 use nexus_tests::api::{call, codex, texts};
@@ -19,6 +20,18 @@ use crate::node::{Node, converge, three_colleagues};
 fn stored_texts(node: &Node) -> Vec<String> {
     let all = node.cluster().read_local(|view| mail::all(view).collect::<Result<Vec<_>, _>>());
     all.unwrap().into_iter().filter_map(|(.., text)| text).collect()
+}
+
+/// Proposes a command as the owner of a machine.
+async fn propose_as_owner(node: &Node, command: AgentCommand) {
+    let own = node.cluster().node();
+    let owner = node.cluster().read_local(|view| cluster::owner_of(view, own)).unwrap().unwrap();
+    // A first call registers the person.
+    call(node, &Caller::Other(owner.clone()), "read", json!({})).await;
+
+    let actor = Actor::Caller(owner);
+    let request = Request { actor, id: None, command: Command::Agents(command) };
+    node.cluster().propose(request).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -40,6 +53,38 @@ async fn third_machine_stores_a_message_and_its_reply_unread() {
     assert_eq!(stored_texts(&guest), [mail::LOCKED; 2]);
     assert!(has_text(guest.data(), "balloon"), "the search finds a shared text");
     assert!(!has_text(guest.data(), "zeppelin"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unread_message_follows_an_agent_to_a_colleague_once_a_holder_is_online() {
+    let [desk, lap, guest] = three_colleagues(["desk", "lap", "guest"]).await;
+    let agent = codex("b");
+    register(&lap, &agent, "b").await;
+    call(&lap, &codex("a"), "send", json!({"to": "b", "text": "zeppelin"})).await;
+
+    let from = lap.cluster().node();
+    let to = guest.cluster().node();
+    let allow = AgentCommand::Allow { who: Grantee::Member(from), level: Level::Steer };
+    propose_as_owner(&guest, allow).await;
+    let session = "b".into();
+    let moved =
+        AgentCommand::MoveSession { agent: "codex".into(), session, from, to, is_undo: None };
+    propose_as_owner(&lap, moved).await;
+    converge(&[&desk, &lap, &guest], TIMEOUT).await;
+
+    lap.disconnect();
+    let read = call(&guest, &agent, "read", json!({})).await;
+    assert!(texts(&read).is_empty() && read.to_string().contains("A message waits"), "{read}");
+
+    lap.reconnect_all();
+    wait::until("the message", TIMEOUT, async || {
+        let read = guest.http().call_as(&agent, "read", json!({}), None).await;
+        let read = read.map_err(|error| error.to_string())?;
+        if texts(&read) == ["zeppelin"] { Ok(()) } else { Err(read.to_string()) }
+    })
+    .await;
+    converge(&[&desk, &lap, &guest], TIMEOUT).await;
+    assert!(!stored_texts(&desk).iter().any(|text| text == "zeppelin"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,11 +2,14 @@
 
 use std::path::Path;
 
+use nexus_tests::api::mail::register;
+use nexus_tests::api::{call, codex, texts};
+use nexus_tests::call::Caller;
 use nexus_tests::files::has_text;
-use nexus_tests::process::{Node, TIMEOUT, converge};
+use nexus_tests::process::{Node, TIMEOUT, converge, text};
 use nexus_tests::webhook::{SECRET, Webhook};
 use nexus_tests::{command, wait};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const KEY_FILE: &str = "keys/secret-keys.json";
 
@@ -20,6 +23,22 @@ fn secrets(node: &Node) -> Vec<String> {
 /// Returns whether a machine can send to its owner's first webhook.
 async fn sends(node: &Node) -> bool {
     node.nexus(&["notify", "test", "1"]).await.code() == 0
+}
+
+/// Returns the owner of a machine as a caller.
+fn owner(node: &Node) -> Caller {
+    let file = std::fs::read(node.data().join("owner.json")).unwrap();
+    let file: Value = serde_json::from_slice(&file).unwrap();
+    Caller::Other(format!("person:{}", text(&file["name"])))
+}
+
+async fn send(node: &Node, from: &Caller, to: &Caller, message: &str) {
+    call(node, from, "send", json!({"to": to.id(), "text": message})).await;
+}
+
+/// Returns the texts of a caller's unread messages, one on each line.
+async fn read(node: &Node, reader: &Caller) -> String {
+    texts(&call(node, reader, "read", json!({})).await).join("\n")
 }
 
 async fn back_up(node: &Node, file: &Path) {
@@ -55,6 +74,53 @@ async fn key_reaches_an_own_machine_and_is_replaced_when_that_is_removed() {
     .await;
     assert!(!secrets(&lap).contains(&new));
     assert!(sends(&desk).await, "the earlier key still opens the URL");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_of_a_removed_machine_open_no_later_message() {
+    let mut desk = Node::bootstrap("desk").await;
+    let lap = Node::join("lap", &desk, &["--learner", "--mine"]).await;
+    let person = owner(&desk);
+    let agent = codex("b");
+    register(&desk, &agent, "b").await;
+    send(&desk, &person, &agent, "balloon").await;
+
+    let _removed = desk.nexus(&["machine", "remove", "lap"]).await.success();
+    // A machine that is alone publishes a new key before it serves.
+    desk.terminate().await;
+    desk.start(&[]).await;
+    send(&desk, &person, &agent, "zeppelin").await;
+    send(&desk, &agent, &person, "airship").await;
+    assert!(read(&desk, &person).await.contains("airship"));
+
+    // The removed machine gets no further entries, so its keys are tried on the desk's data.
+    desk.terminate().await;
+    std::fs::copy(lap.data().join(KEY_FILE), desk.data().join(KEY_FILE)).unwrap();
+    desk.start(&[]).await;
+    let opened = read(&desk, &agent).await;
+    assert!(opened.contains("balloon") && !opened.contains("zeppelin"), "{opened}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn recovered_machine_reads_earlier_messages_and_sends_new_ones() {
+    let mut desk = Node::bootstrap("desk").await;
+    let mut lap = Node::join("lap", &desk, &["--learner", "--mine"]).await;
+    let person = owner(&desk);
+    let agent = codex("b");
+    register(&desk, &agent, "b").await;
+    send(&desk, &person, &agent, "balloon").await;
+    send(&desk, &agent, &person, "zeppelin").await;
+    converge(&[&desk, &lap], TIMEOUT).await;
+
+    desk.kill();
+    lap.terminate().await;
+    let _recovered = lap.nexus(&["recover", "--yes"]).await.success();
+    lap.start(&[]).await;
+
+    assert!(read(&lap, &person).await.contains("zeppelin"));
+    assert!(read(&lap, &agent).await.contains("balloon"));
+    send(&lap, &person, &agent, "airship").await;
+    assert!(read(&lap, &agent).await.contains("airship"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use nexus_tests::api::{call, codex, texts};
 use nexus_tests::command;
+use nexus_tests::files::has_text;
 use nexus_tests::process::{Node, TIMEOUT, converge};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -139,6 +140,34 @@ async fn single_node_of_each_release_opens() {
     for fixture in Fixture::all(Kind::Single) {
         check_single(fixture).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn plain_messages_of_an_earlier_release_leave_the_files_and_stay_readable() {
+    // The last release without encryption.
+    let fixture = Fixture::unpack("0.28.0", Kind::Single, &command::scratch()).with_test_timers();
+    let [mut desk] = fixture.nodes(["desk"]);
+    let messages = ["Which port do we use?", "Unread, with", "May I delete the old branch?"];
+    for part in ["log", "state"] {
+        assert!(messages.iter().all(|text| has_text(&desk.data().join(part), text)), "{part}");
+    }
+
+    start(&mut desk).await;
+    wait_until_writable(&desk).await;
+    assert_writable(&desk, &[&desk]).await;
+
+    // The changelog asks users to delete the state from before the conversion.
+    for entry in std::fs::read_dir(desk.data().join("state")).unwrap().flatten() {
+        if entry.file_name().to_string_lossy().starts_with("before-") {
+            std::fs::remove_dir_all(entry.path()).unwrap();
+        }
+    }
+    // A binary from `NEXUS_BIN` ignores the timers of tests, and needs a minute.
+    wait::until("files without plain messages", 2 * TIMEOUT, async || {
+        messages.into_iter().find(|text| has_text(desk.data(), text)).map_or(Ok(()), Err)
+    })
+    .await;
+    answers::check(&fixture, &desk).await;
 }
 
 /// Only `lap` has the last acknowledged writes then, and it had not applied them.

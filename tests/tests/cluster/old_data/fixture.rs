@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use nexus_rt::Timings;
 use nexus_tests::command;
 use nexus_tests::process::{Node, Setup, TIMEOUT};
 use nexus_tests::udp_proxy::claim_ports;
@@ -51,6 +52,7 @@ pub(super) struct Fixture {
     name: String,
     folder: tempfile::TempDir,
     clock_ahead: Option<Duration>,
+    has_test_timers: bool,
     addresses: Vec<SocketAddr>,
     _claims: Vec<TcpListener>,
 }
@@ -100,12 +102,26 @@ impl Fixture {
         let expected = std::fs::read(folder.path().join("expected.json")).unwrap();
         let expected = serde_json::from_slice(&expected).unwrap();
         let (addresses, _claims) = claim_ports(NODES_MAX);
-        Self { expected, name, folder, clock_ahead: None, addresses, _claims }
+        Self {
+            expected,
+            name,
+            folder,
+            clock_ahead: None,
+            has_test_timers: false,
+            addresses,
+            _claims,
+        }
     }
 
     /// Sets the clocks of the nodes forward.
     pub(super) fn opened_after(mut self, time: Duration) -> Self {
         self.clock_ahead = Some(time);
+        self
+    }
+
+    /// Gives the nodes the timers of tests.
+    pub(super) fn with_test_timers(mut self) -> Self {
+        self.has_test_timers = true;
         self
     }
 
@@ -129,6 +145,9 @@ impl Fixture {
             // Nothing listens on the stored addresses.
             for seed in self.addresses[..COUNT].iter().filter(|it| **it != self.addresses[at]) {
                 setup.arguments.extend(["--seed".to_owned(), seed.to_string()]);
+            }
+            if self.has_test_timers {
+                setup.variables.push((Timings::SPEED_VARIABLE.into(), "1".into()));
             }
             if let Some(time) = self.clock_ahead {
                 // The folder for a backup does not exist yet.
