@@ -78,7 +78,9 @@ case "$prompt" in
   ;;
 esac
 
-session=${resumed:-$(printf '6a1b0000-0000-4000-8000-%06x%06x' "$number" $$)}
+# The process id would not do, because it is the same in every sandbox.
+unique=$(od -An -N3 -tx1 /dev/urandom | tr -d ' ')
+session=${resumed:-$(printf '6a1b0000-0000-4000-8000-%06x%s' "$number" "$unique")}
 file="$home/.claude/projects/$(echo "$folder" | tr -c 'A-Za-z0-9\n' -)/$session.jsonl"
 # Claude Code looks only among the sessions of its working directory.
 if [ -n "$resumed" ] && [ ! -e "$file" ]; then
