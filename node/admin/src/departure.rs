@@ -22,7 +22,8 @@ const KEY_TIMEOUT: Duration = Duration::from_secs(10);
 /// # Errors
 /// If it is the only machine, the others could not continue, or no quorum answers.
 #[boxed]
-pub async fn leave(handle: &Cluster) -> Result<Done, ApiError> {
+pub async fn leave(context: &Context) -> Result<Done, ApiError> {
+    let handle = &context.cluster;
     let own = handle.node();
     let status = handle.status().await;
     if problems::seems_removed(&status) {
@@ -65,7 +66,7 @@ pub async fn leave(handle: &Cluster) -> Result<Done, ApiError> {
         handle.read_local(|view| only_copies(view, own)).map_err(errors::read_failed)?;
     // If this fails, the removal says what to do about the key.
     handle.share_key(KEY_TIMEOUT).await;
-    members::remove(handle, &name, Removal::default()).await?;
+    members::remove(context, &name, Removal::default()).await?;
 
     let mut report = format!("{name} has left the cluster.");
     for repository in only_here {
@@ -112,7 +113,7 @@ pub async fn replace(
         return Err(ApiError::new(ErrorCode::Conflict, text));
     }
 
-    members::remove(handle, name, Removal { is_lost: true, ..options }).await?;
+    members::remove(context, name, Removal { is_lost: true, ..options }).await?;
     let name = lan.take_name(old.name.clone()).await;
 
     let mut report = format!("Removed the old entry of {}. This machine is now {name}.", old.name);

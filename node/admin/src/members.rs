@@ -5,8 +5,8 @@ use nexus_contract::{ApiError, ErrorCode, Hint, Listing};
 use nexus_domain::cluster::{self, Member};
 use nexus_domain::{NodeId, Rejection};
 use nexus_node_config::value;
-use nexus_node_core::{Context, errors};
-use nexus_raft::{Cluster, ProposeError};
+use nexus_node_core::{Context, errors, keys};
+use nexus_raft::ProposeError;
 use nexus_rt::boxed;
 
 use crate::lan::Lan;
@@ -90,7 +90,8 @@ fn vote_cannot_move(name: &str) -> ApiError {
 /// # Errors
 /// If there is no such member, it may not be removed, or no quorum answers.
 #[boxed]
-pub async fn remove(handle: &Cluster, name: &str, options: Removal) -> Result<Done, ApiError> {
+pub async fn remove(context: &Context, name: &str, options: Removal) -> Result<Done, ApiError> {
+    let handle = &context.cluster;
     let known = |view: &nexus_raft::View<'_>| {
         Ok((cluster::members(view)?, cluster::signers(view)?.holders))
     };
@@ -135,6 +136,13 @@ pub async fn remove(handle: &Cluster, name: &str, options: Removal) -> Result<Do
         // An earlier removal is about to finish.
         if error.code == ErrorCode::Busy { error.with_retry_after(1) } else { error }
     })?;
+
+    // Otherwise, the next message could still be encrypted with a key that the machine has.
+    let own = members.iter().find(|it| it.id == handle.node() && it.id != member.id);
+    if own.is_some_and(|own| own.owner.is_some() && own.owner == member.owner) {
+        keys::wait(context).await;
+    }
+
     let mut report = format!(
         "Removed {}. Its data folder can no longer be used with this cluster. Its webhooks and \
          pending settings are deleted, and its unfinished tasks need consent.",

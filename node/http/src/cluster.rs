@@ -88,7 +88,7 @@ pub(super) async fn remove(
     Query(query): Query<RemoveQuery>,
 ) -> Result<Json<Done>, ErrorResponse> {
     let name = crate::respond::path_segment(name, "machine name")?;
-    Ok(Json(members::remove(&shared.node.cluster, &name, query.options).await?))
+    Ok(Json(members::remove(&shared.node.context, &name, query.options).await?))
 }
 
 /// `POST /api/members/{name}/owner`.
@@ -146,7 +146,7 @@ pub(super) async fn replace(
 pub(super) async fn leave(State(shared): State<Arc<Shared>>) -> Result<Json<Done>, ErrorResponse> {
     let node = &shared.node;
     node.agents.worker.hand_over(CHECKPOINT_TIMEOUT).await;
-    let left = departure::leave(&node.cluster).await;
+    let left = departure::leave(&node.context).await;
     Ok(Json(left.inspect_err(|_refused| node.agents.worker.wake_up())?))
 }
 

@@ -110,7 +110,7 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         "revoke-token" => agent_tokens::revoke(&node.context, form.get("name")).await?,
         "remove" if !demo::is_running(visit) => {
             let options = Removal { is_lost: form.is_checked("lost"), ..Removal::default() };
-            members::remove(&node.cluster, form.get("name"), options).await?;
+            members::remove(&node.context, form.get("name"), options).await?;
         }
         action => return Err(pages::unknown_action(action)),
     }

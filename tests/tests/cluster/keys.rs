@@ -86,9 +86,6 @@ async fn keys_of_a_removed_machine_open_no_later_message() {
     send(&desk, &person, &agent, "balloon").await;
 
     let _removed = desk.nexus(&["machine", "remove", "lap"]).await.success();
-    // A machine that is alone publishes a new key before it serves.
-    desk.terminate().await;
-    desk.start(&[]).await;
     send(&desk, &person, &agent, "zeppelin").await;
     send(&desk, &agent, &person, "airship").await;
     assert!(read(&desk, &person).await.contains("airship"));
