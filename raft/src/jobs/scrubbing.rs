@@ -68,12 +68,13 @@ async fn scrub(core: &Core, until: u64, texts: nexus_domain::KeyRange) -> io::Re
 
     let snapshot = core.snapshot_from(core.applied()).await;
     let upto = snapshot.ok_or_else(|| io::Error::other("no snapshot was made"))?.manifest().index();
-    core.raft().trigger().purge_log(upto).await.map_err(io::Error::other)?;
     let since = Instant::now();
     while purged(core) < upto {
         if since.elapsed() >= PURGE_TIMEOUT {
             return Err(io::Error::other("the log was not purged"));
         }
+        // openraft purges only up to a snapshot that it knows, and hears of a new one after us.
+        core.raft().trigger().purge_log(upto).await.map_err(io::Error::other)?;
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 
