@@ -3,6 +3,7 @@
 use nexus_contract::rights::{PATH_ACCESS, PATH_GRANTS, PATH_RIGHTS};
 use serde_json::{Value, json};
 
+use crate::consent::owner_of;
 use crate::node::{Node, three_colleagues};
 use crate::task_pages::sign_in;
 
@@ -127,4 +128,34 @@ async fn permission_that_a_second_grant_drops_does_not_return_at_the_expiry() {
     assert_eq!(grant_of(&desk, "lap").await["afterwards"], json!({"rights": ["read"]}));
     let stop = json!({"who": "lap", "rights": ["stop"]});
     assert_eq!(desk.http().post(PATH_RIGHTS, &stop).await.unwrap_err().code(), "conflict");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn grant_under_another_name_cannot_lift_a_limit() {
+    let [desk, lap, mini] = three_colleagues(["desk", "lap", "mini"]).await;
+    let folder = tempfile::tempdir().unwrap();
+    let folders = json!([folder.path().canonicalize().unwrap()]);
+    let limited =
+        |who: &str| json!({"who": who, "rights": ["read"], "folders": folders, "seconds": 1_800});
+    let person = format!("person:{}", owner_of(&lap).await);
+    let bound = format!("{person}@lap");
+    let colleague = format!("person:{}", owner_of(&mini).await);
+
+    grant(&desk, limited("lap")).await;
+    for who in [person.as_str(), bound.as_str(), "all"] {
+        for lifted in ["folders", "seconds"] {
+            let mut wider = limited(who);
+            wider.as_object_mut().unwrap().remove(lifted);
+            let refused = desk.http().post(PATH_RIGHTS, &wider).await.unwrap_err();
+            assert!(refused.to_string().contains("`nexus access deny lap`"), "{wider}: {refused}");
+            assert!(grant_of(&desk, who).await.is_null(), "{wider}");
+        }
+    }
+    grant(&desk, json!({"who": colleague, "rights": ["read"]})).await;
+    grant(&desk, limited(&person)).await;
+
+    grant(&desk, json!({"who": "lap", "rights": []})).await;
+    let unlimited = json!({"who": "lap", "rights": ["read"]});
+    let refused = desk.http().post(PATH_RIGHTS, &unlimited).await.unwrap_err();
+    assert!(refused.to_string().contains(&format!("`nexus access deny {person}`")), "{refused}");
 }

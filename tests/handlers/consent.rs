@@ -54,7 +54,7 @@ impl Colleagues {
     }
 }
 
-async fn owner_of(node: &Node) -> String {
+pub(crate) async fn owner_of(node: &Node) -> String {
     let cluster = node.http().get("/api/cluster").await.unwrap();
     let members = cluster["members"].as_array().unwrap();
     text(&members.iter().find(|it| it["name"] == node.name()).unwrap()["owner"])

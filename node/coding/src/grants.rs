@@ -70,19 +70,13 @@ impl Grants {
     /// If the local state cannot be read.
     pub fn list(&self) -> Result<GrantList, ApiError> {
         let control = &self.control;
-        let peers = &self.peers;
         let permanent = control.grants_at(u64::MAX).map_err(errors::read_failed)?;
         let named = |(who, (terms, deadline)): (Grantee, (Terms, Option<u64>))| {
             let afterwards = deadline.and(permanent.get(&who)).map(|(terms, _)| terms.clone());
             let afterwards = afterwards.filter(|terms| !terms.rights.is_empty());
             let is_unbound = matches!(who, Grantee::Person(_));
             let until = deadline.map(time::text);
-            let who = match who {
-                Grantee::Everybody => EVERYBODY.to_owned(),
-                Grantee::Member(node) => peers.name_of(node),
-                Grantee::Person(person) => person,
-                Grantee::PersonAt(person, node) => format!("{person}@{}", peers.name_of(node)),
-            };
+            let who = self.name_of(who);
             Some(Grant { until, afterwards, any_machine: is_unbound, ..Grant::new(who, terms)? })
         };
         let active_grants = control.active_grants().map_err(errors::read_failed)?;
@@ -215,10 +209,18 @@ impl Grants {
         }
         let mut in_force = self.control.active_grants().map_err(errors::read_failed)?;
         let in_force = if terms.rights.is_empty() { None } else { in_force.remove(&who) };
+        let adds_permission = terms
+            .rights
+            .iter()
+            .any(|right| in_force.as_ref().is_none_or(|(old, _)| !old.has(*right)));
         let (terms, deadline) = match in_force {
             Some((old, deadline)) => (limits::inherit(terms, &old, request.who.trim())?, deadline),
             None => (terms, None),
         };
+        if adds_permission {
+            self.check_other_limits(&who, &terms, deadline.is_some() || request.seconds.is_some())?;
+        }
+
         if let Grantee::Member(node) = &who
             && !terms.has(Access::Steer)
         {
@@ -250,6 +252,42 @@ impl Grants {
         }
         self.enforce().await;
         self.list()
+    }
+
+    /// Refuses a grant that would lift the limits of another grant to the same machine or person.
+    fn check_other_limits(
+        &self,
+        who: &Grantee,
+        terms: &Terms,
+        expires: bool,
+    ) -> Result<(), ApiError> {
+        let active_grants = self.control.active_grants().map_err(errors::read_failed)?;
+        for (other, (old, deadline)) in active_grants {
+            if other == *who || !limits::lifts((terms, expires), (&old, deadline.is_some())) {
+                continue;
+            }
+            let overlaps =
+                self.context.cluster.read_local(|view| limits::overlap(view, who, &other));
+            if overlaps.map_err(errors::read_failed)? {
+                let name = self.name_of(other);
+                let text = format!(
+                    "this would lift the limits of the grant to {name}: repeat its folders, agents \
+                     and expiry, or first run `nexus access deny {name}`"
+                );
+                return Err(ApiError::new(ErrorCode::Conflict, text));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a grantee as commands name it.
+    fn name_of(&self, who: Grantee) -> String {
+        match who {
+            Grantee::Everybody => EVERYBODY.to_owned(),
+            Grantee::Member(node) => self.peers.name_of(node),
+            Grantee::Person(person) => person,
+            Grantee::PersonAt(person, node) => format!("{person}@{}", self.peers.name_of(node)),
+        }
     }
 
     /// Stops the runs and ends the session copies that the current grants do not cover.

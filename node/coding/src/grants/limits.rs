@@ -1,10 +1,13 @@
 //! Keeps the limits of a grant when a later one replaces it.
 //!
 //! A person who adds a permission does not mean to open all folders for ever. So a limit changes
-//! only if the new grant names another, and ends only with a revocation.
+//! only if the new grant names another, and ends only with a revocation. Grants to different
+//! grantees add up, so a grant is refused if it would lift a limit under another name.
 
 use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::command::agents::Grantee;
+use nexus_domain::{Fault, NodeId, Read, cluster, ownership};
 
 /// Returns new terms with the folders and agents of the grant in force, unless they name their own.
 pub(super) fn inherit(mut terms: Terms, old: &Terms, who: &str) -> Result<Terms, ApiError> {
@@ -37,4 +40,38 @@ pub(super) fn narrowed(permanent: &Terms, new: &Terms) -> Result<Terms, ApiError
         return Err(ApiError::new(ErrorCode::Conflict, text));
     }
     Ok(terms)
+}
+
+/// Returns whether a new grant lacks a kind of limit that an old one has. Each grant is given as
+/// its terms, and whether it expires.
+pub(super) fn lifts(
+    (new, new_expires): (&Terms, bool),
+    (old, old_expires): (&Terms, bool),
+) -> bool {
+    (new.folders.is_empty() && !old.folders.is_empty())
+        || (new.agents.is_empty() && !old.agents.is_empty())
+        || (old_expires && !new_expires)
+}
+
+/// Returns whether one machine could use the grants to both grantees. A limited grant to everybody
+/// does not count: a grant to somebody in particular is a deliberate exception to it.
+pub(super) fn overlap(state: &dyn Read, new: &Grantee, old: &Grantee) -> Result<bool, Fault> {
+    if *old == Grantee::Everybody {
+        return Ok(false);
+    }
+    for member in cluster::members(state)? {
+        if can_use(state, member.id, new)? && can_use(state, member.id, old)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns whether a caller on a machine could use the grant to a grantee.
+fn can_use(state: &dyn Read, node: NodeId, who: &Grantee) -> Result<bool, Fault> {
+    Ok(match who {
+        Grantee::Everybody => true,
+        Grantee::Member(member) | Grantee::PersonAt(_, member) => *member == node,
+        Grantee::Person(person) => ownership::other_owner(state, node, person)?.is_none(),
+    })
 }

@@ -164,7 +164,7 @@ async fn one_page_and_one_listing_show_and_withdraw_all_that_a_colleague_may_do(
     lap.nexus(&["access", "allow", "desk", "read", "--for", "1h"]).await;
     assert_has(&permissions(lap).await, "; afterwards, with no expiry: send");
     assert_has(&lap.nexus(&["access", "deny", "person:ben"]).await, "Nothing was granted");
-    lap.nexus(&["access", "allow", "person:ben", "read"]).await;
+    lap.nexus(&["access", "allow", "person:ben", "read", "--for", "1h"]).await;
     let denied = lap.try_nexus(&["access", "deny", "desk"]).await.success();
     assert_has(&denied.stderr, "desk can still use the grant to person:ben");
     assert_has(&permissions(lap).await, "can also use the grants to any machine");
