@@ -159,3 +159,15 @@ async fn grant_under_another_name_cannot_lift_a_limit() {
     let refused = desk.http().post(PATH_RIGHTS, &unlimited).await.unwrap_err();
     assert!(refused.to_string().contains(&format!("`nexus access deny {person}`")), "{refused}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_name_without_an_owner_is_open_to_any_machine() {
+    let [desk, lap, _mini] = three_colleagues(["desk", "lap", "mini"]).await;
+    let person = format!("person:{}", owner_of(&lap).await);
+    for (who, is_open) in [(person.as_str(), false), ("person:nobody", true)] {
+        grant(&desk, json!({"who": who, "rights": ["read"]})).await;
+        let listed = grant_of(&desk, who).await;
+        assert_eq!(listed["who"], who);
+        assert_eq!(listed["any_machine"] == true, is_open, "{listed}");
+    }
+}

@@ -15,6 +15,7 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, Grant, GrantList, RightsRequest, Terms};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode};
 use nexus_domain::command::agents::Grantee;
+use nexus_domain::ownership;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
 use nexus_rt::boxed;
@@ -74,7 +75,7 @@ impl Grants {
         let named = |(who, (terms, deadline)): (Grantee, (Terms, Option<u64>))| {
             let afterwards = deadline.and(permanent.get(&who)).map(|(terms, _)| terms.clone());
             let afterwards = afterwards.filter(|terms| !terms.rights.is_empty());
-            let is_unbound = matches!(who, Grantee::Person(_));
+            let is_unbound = matches!(&who, Grantee::Person(person) if self.is_unowned(person));
             let until = deadline.map(time::text);
             let who = self.name_of(who);
             Some(Grant { until, afterwards, any_machine: is_unbound, ..Grant::new(who, terms)? })
@@ -85,7 +86,8 @@ impl Grants {
             control.configured.iter().cloned().filter_map(|(who, may)| Grant::new(who, may));
         grants.extend(configured.map(|grant| {
             let any_machine = grant.who.caller_kind().is_person()
-                && control.parse_bound_person(&grant.who).is_none();
+                && control.parse_bound_person(&grant.who).is_none()
+                && self.is_unowned(&grant.who);
             Grant { in_settings: true, any_machine, ..grant }
         }));
         Ok(GrantList { grants, requests: control.pending_requests() })
@@ -278,6 +280,14 @@ impl Grants {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether any machine could claim a person's name. Once the name has an owner, the
+    /// router refuses it from other people's machines.
+    fn is_unowned(&self, person: &str) -> bool {
+        let owner =
+            self.context.cluster.read_local(|view| ownership::owner_of_caller(view, person));
+        owner.ok().flatten().is_none()
     }
 
     /// Returns a grantee as commands name it.

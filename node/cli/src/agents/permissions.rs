@@ -41,7 +41,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct AllowArgs {
-    /// A machine, person:NAME@MACHINE, or all. Avoid plain person:NAME, which any machine can claim
+    /// A machine, person:NAME, person:NAME@MACHINE, or all
     who: String,
     /// The permissions, separated by commas. They replace those that WHO has, and keep their limits
     #[arg(required = true, value_name = "PERMISSIONS", value_parser = parse_permissions)]
@@ -100,8 +100,8 @@ pub(super) fn show(list: &GrantList, location: &str, out: &mut Out) {
     }
     for Grant { who, .. } in list.grants.iter().filter(|grant| grant.any_machine) {
         out.warning(&format!(
-            "any machine of the cluster can claim to be {who}: revoke this grant, then grant it to \
-             person:NAME@MACHINE"
+            "nobody has the name {who} yet, so any machine can claim it: revoke this grant, then \
+             grant it to person:NAME@MACHINE"
         ));
     }
     if location != "here" {

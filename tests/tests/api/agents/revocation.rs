@@ -70,10 +70,11 @@ async fn a_person_can_be_bound_to_a_machine_and_removal_stops_its_runs() {
     assert_eq!(grants(&desk.node).await[0]["who"], "person:ben@sofa");
     assert_eq!(outcome(&sofa, "send", prompt("person:ben")).await, "ok");
     assert_eq!(outcome(&sofa, "send", prompt("person:eve")).await, "not_allowed");
-    assert!(allow(&desk.node, &["person:ben", "read"]).await.contains("any machine"));
+    allow(&desk.node, &["person:ben", "read"]).await;
     let denied = desk.node.nexus(&["access", "deny", "person:ben"]).await.success().stdout;
     assert!(denied.starts_with("Revoked the permissions granted to person:ben here."), "{denied}");
     assert_eq!(grants(&desk.node).await, json!([]));
+    assert!(allow(&desk.node, &["person:nobody", "read"]).await.contains("any machine"));
 
     allow(&desk.node, &["all", "steer"]).await;
     let (_, path) = start_run(&sofa).await;
