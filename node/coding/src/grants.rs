@@ -11,6 +11,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use additions::Obstacle;
+use nexus_agents::programs::Programs;
+use nexus_agents::sandbox::built_in::SECRETS;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, Grant, GrantList, RightsRequest, Terms};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode};
@@ -35,6 +37,7 @@ use crate::runs::control::RunControl;
 #[derive(Debug)]
 pub struct Grants {
     context: Context,
+    programs: Arc<Programs>,
     peers: Arc<Peers>,
     control: Arc<AccessControl>,
     router: Arc<Router>,
@@ -55,6 +58,7 @@ impl Grants {
     ) -> Arc<Self> {
         Arc::new(Self {
             context: components.context.clone(),
+            programs: Arc::clone(&components.programs),
             peers: Arc::clone(&components.peers),
             control: Arc::clone(&components.control),
             router: Arc::clone(router),
@@ -182,7 +186,7 @@ impl Grants {
             let text = "an answer to an access request must name the requesting machine";
             return Err(ApiError::invalid(text).with_field("who"));
         };
-        let terms = validated(request.terms())?;
+        let terms = validated(request.terms(), self.programs.user_home())?;
         if self.control.has_denied(machine) {
             return Err(self.writer.refusal(Obstacle::Denial, machine));
         }
@@ -204,7 +208,7 @@ impl Grants {
         request_id: Option<&str>,
     ) -> Result<GrantList, ApiError> {
         let who = self.parse_grantee(&request.who)?;
-        let terms = validated(request.terms())?;
+        let terms = validated(request.terms(), self.programs.user_home())?;
         if terms.rights.is_empty() && request.seconds.is_some() {
             let text = "a time limit needs at least one permission to grant";
             return Err(ApiError::invalid(text).with_field("seconds"));
@@ -331,7 +335,7 @@ impl Grants {
 }
 
 /// Validates terms, and resolves symlinks in their folders.
-fn validated(mut terms: Terms) -> Result<Terms, ApiError> {
+fn validated(mut terms: Terms, home: &Path) -> Result<Terms, ApiError> {
     terms.check().map_err(|text| ApiError::invalid(text).with_field("rights"))?;
     for folder in &mut terms.folders {
         let absolute = Some(Path::new(folder)).filter(|path| path.is_absolute() && path.is_dir());
@@ -339,6 +343,13 @@ fn validated(mut terms: Terms) -> Result<Terms, ApiError> {
         let text =
             || format!("folder {folder:?} not found: use the absolute path of an existing folder");
         *folder = real.ok_or_else(|| ApiError::invalid(text()).with_field("folders"))?;
+
+        // A folder above the logins can also hold projects, so each run is checked again.
+        let mut logins = SECRETS.iter().filter_map(|name| home.join(name).canonicalize().ok());
+        if logins.any(|place| Path::new(folder).starts_with(place)) {
+            let text = format!("the folder {folder} holds logins: choose the folder of a project");
+            return Err(ApiError::invalid(text).with_field("folders"));
+        }
     }
     terms.folders.sort();
     terms.folders.dedup();

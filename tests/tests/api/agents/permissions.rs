@@ -118,7 +118,10 @@ async fn permissions_apply_only_to_their_agents_and_folders() {
     let shown = shop.display().to_string();
     let link = desk.home.path().join("link");
     std::os::unix::fs::symlink(&shop, &link).unwrap();
+    let keys = desk.home.path().join(".ssh");
+    std::fs::create_dir_all(&keys).unwrap();
     for (terms, remedy) in [
+        (vec!["read,send", "--folder", keys.to_str().unwrap()], "holds logins"),
         (vec!["steer", "--folder", &shown], "use read,send,stop"),
         (vec!["read", "--folder", "/no/such"], "\"/no/such\" not found"),
         (vec!["full"], "grant send"),
