@@ -205,8 +205,8 @@ async fn grant(
     let earlier = before.unbound.iter().chain(before.machines.iter().flat_map(|it| &it.grants));
     for old in earlier.filter(|old| is_replaced_with_loss(old, &request)) {
         out.warning(&format!(
-            "this replaced the grant to {who} ({}{}): to keep a permission, repeat it in the \
-             command",
+            "this replaced the grant to {who} ({}{}): to keep a permission, folder or agent, \
+             repeat it in the command",
             old.describe(),
             describe_end(old)
         ));
@@ -256,12 +256,21 @@ async fn grant(
     Ok(Exit::Done)
 }
 
-/// Returns whether a request replaces a grant, and lacks one of its permissions.
+/// Returns whether a request replaces a grant, and lacks one of its permissions, folders or agents.
 fn is_replaced_with_loss(old: &Grant, request: &RightsRequest) -> bool {
-    let new = request.terms();
+    let mut new = request.terms();
+    // A grant has its folders with symlinks resolved.
+    for folder in &mut new.folders {
+        if let Ok(real) = Path::new(folder).canonicalize() {
+            *folder = real.display().to_string();
+        }
+    }
+
     let lacks_permission = old.terms.rights.iter().any(|right| !new.has(*right));
+    let lacks_folder = old.terms.folders.iter().any(|it| !new.is_in(Some(Path::new(it))));
+    let lacks_agent = old.terms.agents.iter().any(|agent| !new.is_for(*agent));
     let is_replaced = !old.in_settings && old.who.eq_ignore_ascii_case(request.who.trim());
-    is_replaced && !new.rights.is_empty() && lacks_permission
+    is_replaced && !new.rights.is_empty() && (lacks_permission || lacks_folder || lacks_agent)
 }
 
 /// Says what a denied machine can do as long as it is in the cluster.
@@ -345,7 +354,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replacement_is_reported_only_if_it_drops_a_permission() {
+    fn replacement_is_reported_only_if_it_drops_a_permission_folder_or_agent() {
         let with = |mut base: Value, changes: Value| {
             base.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
             base
@@ -354,6 +363,10 @@ mod tests {
             (json!({}), json!({"rights": ["send"]}), true),
             (json!({}), json!({"rights": ["send"], "who": " LAP"}), true),
             (json!({"folders": ["/srv"]}), json!({}), false),
+            (json!({"folders": ["/no/shop"]}), json!({"folders": ["/no/other"]}), true),
+            (json!({"folders": ["/no/shop"]}), json!({"folders": ["/no"]}), false),
+            (json!({"agents": ["codex"]}), json!({"agents": ["claude"]}), true),
+            (json!({}), json!({"folders": ["/no/shop"]}), false),
             (json!({}), json!({"rights": ["read", "send"]}), false),
             (json!({}), json!({"rights": ["steer"]}), false),
             (json!({}), json!({"rights": []}), false),
