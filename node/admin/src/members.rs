@@ -120,6 +120,11 @@ pub async fn remove(context: &Context, name: &str, options: Removal) -> Result<D
     } else {
         Hint::CheckList { of: Listing::Machines }
     };
+    let own = members.iter().find(|it| it.id == handle.node() && it.id != member.id);
+    let shared_owner = own.and_then(|own| own.owner.as_deref());
+    let shared_owner = shared_owner.filter(|owner| member.owner.as_deref() == Some(*owner));
+    let old_key = shared_owner.and_then(|owner| key_state(context, owner)?.current);
+
     let removed = if options.is_lost && member.id != handle.node() {
         handle.remove_lost(member.id).await
     } else {
@@ -138,8 +143,7 @@ pub async fn remove(context: &Context, name: &str, options: Removal) -> Result<D
     })?;
 
     // Otherwise, the next message could still be encrypted with a key that the machine has.
-    let own = members.iter().find(|it| it.id == handle.node() && it.id != member.id);
-    if own.is_some_and(|own| own.owner.is_some() && own.owner == member.owner) {
+    if shared_owner.is_some() {
         keys::wait(context).await;
     }
 
@@ -154,5 +158,24 @@ pub async fn remove(context: &Context, name: &str, options: Removal) -> Result<D
              that."
         ));
     }
+    if let Some(now) = shared_owner.and_then(|owner| key_state(context, owner)) {
+        // The wait for the new key may have timed out.
+        if now.must_replace {
+            report.push_str(
+                " The machine can still read your earlier direct messages. New ones use the same \
+                 key until nexus has replaced it.",
+            );
+        } else if old_key.is_some() && now.current != old_key {
+            report.push_str(
+                " The machine can still read your earlier direct messages. Later ones use a new \
+                 key.",
+            );
+        }
+    }
     Ok(Done::new(report))
+}
+
+/// Returns the state of a person's key, as this machine knows it.
+fn key_state(context: &Context, person: &str) -> Option<cluster::keys::Distribution> {
+    context.cluster.read_local(|view| cluster::keys::distribution(view, person)).ok()
 }

@@ -67,7 +67,10 @@ async fn key_reaches_an_own_machine_and_is_replaced_when_that_is_removed() {
     }
 
     let before = secrets(&desk);
-    let _removed = desk.nexus(&["machine", "remove", "lap"]).await.success();
+    let removed = desk.nexus(&["machine", "remove", "lap"]).await.success();
+    let report = removed.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(report.contains("can still read your earlier direct messages"), "{removed}");
+    assert!(report.contains("Later ones use a new key."), "{removed}");
     let new = wait::until("a new key", TIMEOUT, async || {
         secrets(&desk).into_iter().find(|it| !before.contains(it)).ok_or("no new key")
     })
