@@ -268,9 +268,20 @@ async fn show(
     id: TaskId,
     is_reading: bool,
 ) -> ToolResult {
+    let person = call.known_caller().map(|it| it.id.as_str()).filter(|it| people::is_person(it));
     let fresh = context
         .read(|view| {
             let mut found = details(&BoardView::new(view, context), id)?;
+            // The actions are those of all callers, but not every person may approve.
+            if let Some(person) = person
+                && let Some(task) = found.as_mut().and_then(|it| it.task.as_mut())
+                && task.allows(Action::Accept)
+            {
+                let own = BoardView::new(view, context).for_person(person, context.cluster.node());
+                if !super::overview::actions(&own, id)?.contains(&Action::Accept) {
+                    task.actions.retain(|action| *action != Action::Accept);
+                }
+            }
             // A model cannot continue a long result of this tool, so it gets the answer's note.
             if call.bytes_max.is_none()
                 && let Some(found) = &mut found
