@@ -217,7 +217,7 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
     };
     let id = created.task_id.clone();
     if new.wait {
-        out.note(&show::summary(&created.message, Some(&created.task)));
+        show::before_wait(&created.message, Some(&created.task), out);
     } else if out.is_json() {
         out.value(&json);
     } else {

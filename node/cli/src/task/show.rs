@@ -49,6 +49,29 @@ pub(crate) fn created(done: CreateTaskOutput, out: &mut Out) {
     }
 }
 
+/// Prints the message about a task that `--wait` is about to follow.
+pub(super) fn before_wait(message: &str, task: Option<&Task>, out: &mut Out) {
+    let prints_outcome = !out.is_json() && !crate::prompt::is_interactive(out);
+    let message = match task {
+        Some(task) if prints_outcome => without_outcome(message, task),
+        Some(_) | None => message,
+    };
+    if !message.is_empty() {
+        out.note(&summary(message, task));
+    }
+}
+
+/// Returns the part of a message that the outcome of a wait does not repeat. A script stops waiting
+/// at once for a task that needs consent, and then prints the task's state.
+fn without_outcome<'a>(message: &'a str, task: &Task) -> &'a str {
+    if !matches!(super::wait::waiting_for(task), Some(Wait::Consent { .. })) {
+        return message;
+    }
+    let reason = task.board.as_ref().and_then(|work| work.waiting.as_deref());
+    let parts = reason.and_then(|reason| message.split_once(reason));
+    parts.map_or(message, |(_, rest)| rest.trim())
+}
+
 /// Returns a tool's message without the parts that only agents need: the epoch, and the note on an
 /// incomplete diff, which the command line does not print.
 pub(crate) fn summary(message: &str, task: Option<&Task>) -> String {
@@ -422,5 +445,20 @@ mod tests {
     fn summary_does_not_mention_a_diff_that_is_not_shown() {
         let message = format!("Task 6 is done.{INCOMPLETE_DIFF_NOTE} To see all changes, run it.");
         assert_eq!(summary(&message, None), "Task 6 is done. To see all changes, run it.");
+    }
+
+    #[test]
+    fn wait_for_consent_is_left_to_the_outcome() {
+        let mut task = pending(&serde_json::Value::Null);
+        let message = "Task 7 is not assigned yet. It waits. Task 3 is similar.";
+        assert_eq!(without_outcome(message, &task), message);
+
+        let board = serde_json::json!({
+            "criteria": [], "risk": "low", "epoch": 1, "seconds": 0, "waiting": "It waits.",
+            "waiting_for": {"kind": "consent", "machines": ["desk"]},
+        });
+        task.board = Some(serde_json::from_value(board).unwrap());
+        assert_eq!(without_outcome(message, &task), "Task 3 is similar.");
+        assert_eq!(without_outcome("Task 7 is not assigned yet. It waits.", &task), "");
     }
 }

@@ -100,7 +100,7 @@ pub(super) async fn run(
         }
         if args.wait {
             let (started, _) = caller.person.call::<Board>(&caller.local, &input).await?;
-            out.note(&show::summary(&started.message, started.task.as_ref()));
+            show::before_wait(&started.message, started.task.as_ref(), out);
             // A schedule has created a task of its own.
             let task = started.task.unwrap_or(task);
             let id = task.schedule.and_then(|schedule| schedule.last_task).unwrap_or(task.id);

@@ -397,7 +397,7 @@ impl Follower<'_> {
     }
 }
 
-fn waiting_for(task: &Task) -> Option<&Wait> {
+pub(super) fn waiting_for(task: &Task) -> Option<&Wait> {
     task.board.as_ref()?.waiting_for.as_deref()
 }
 
