@@ -134,7 +134,7 @@ async fn stolen_machine_is_removed_while_online_once_most_machines_deny_it() {
     let _stolen = Account::start("mini", "eve", Some((&desk, &["--learner"]))).await;
     for (machine, is_removed) in [(&desk, false), (&lap, true)] {
         let denied = machine.nexus(&["access", "deny", "mini"]).await.success();
-        for said in ["cancel and approve tasks", "`nexus machine remove mini --lost`"] {
+        for said in ["add, change and cancel tasks", "`nexus machine remove mini --lost`"] {
             assert!(denied.stderr.contains(said), "{denied}");
         }
         let removal = machine.nexus(&["node", "remove", "mini", "--lost"]).await;

@@ -278,7 +278,8 @@ fn remaining_access(who: &str, is_temporary: bool) -> String {
     let tasks = if is_temporary {
         "add tasks, comment on any task, and change its own"
     } else {
-        "add, change, cancel and approve tasks, and change schedules"
+        "add, change and cancel tasks, change schedules, and approve tasks in the repositories \
+         that it has added"
     };
     format!(
         "{who} is still in the cluster. It can read all shared data, message any agent, and change \
