@@ -1,6 +1,7 @@
 //! A yes to an access request adds one permission, and leaves the machine's other grants alone.
 
 use nexus_contract::rights::{PATH_ACCESS, PATH_GRANTS, PATH_RIGHTS};
+use nexus_tests::call::CallError;
 use serde_json::{Value, json};
 
 use crate::consent::owner_of;
@@ -170,4 +171,46 @@ async fn only_a_name_without_an_owner_is_open_to_any_machine() {
         assert_eq!(listed["who"], who);
         assert_eq!(listed["any_machine"] == true, is_open, "{listed}");
     }
+}
+
+/// Returns the refusal of a run that lap requests in a folder of desk.
+async fn refused_run(lap: &Node, folder: &str) -> String {
+    let prompt = json!({
+        "agent": "claude", "text": "x", "device": "desk", "by": "person:ben", "workspace": folder,
+    });
+    let answer = lap.http().post("/api/coding/send", &prompt).await;
+    let Err(CallError::Refused { body, .. }) = answer else { panic!("{folder}: {answer:?}") };
+    body["error"].as_str().unwrap().to_owned()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn answer_to_a_run_grants_only_its_folder() {
+    let [desk, lap, mini] = three_colleagues(["desk", "lap", "mini"]).await;
+    grant(&desk, json!({"who": "mini", "rights": ["approve"]})).await;
+    let place = tempfile::tempdir().unwrap();
+    let top = place.path().canonicalize().unwrap().display().to_string();
+    let shop = format!("{top}/shop");
+    std::fs::create_dir(&shop).unwrap();
+
+    let missing = refused_run(&lap, &format!("{top}/gone")).await;
+    assert_eq!(desk.http().get(PATH_GRANTS).await.unwrap()["requests"], json!([]));
+    let refused = refused_run(&lap, &shop).await;
+    assert!(refused.contains("send --folder ") && refused.contains(&shop), "{refused}");
+    assert!(refused.contains("may then edit files there"), "{refused}");
+    assert_eq!(missing.replace("/gone", "/shop"), refused);
+
+    let everywhere = "do=once&machine=lap&access=send&on=desk";
+    let (_, page) = sign_in(&mini, "anna").await.post("/permissions", everywhere).await;
+    assert!(page.contains("grant only that folder"), "{page}");
+
+    let session = sign_in(&desk, "anna").await;
+    let (_, page) = session.get("/permissions").await;
+    assert!(page.contains(&format!("This covers only {shop}, where")), "{page}");
+    assert!(page.contains(&format!("name=\"folder\" value=\"{shop}\"")), "{page}");
+    let form = format!("do=once&machine=lap&access=send&folder={shop}");
+    let (status, page) = session.post("/permissions", &form).await;
+    assert_eq!(status, 303, "{page}");
+    assert_eq!(grant_of(&desk, "lap").await["folders"], json!([shop]));
+    let outside = refused_run(&lap, &top).await;
+    assert!(outside.contains(&format!("for this agent in {top},")), "{outside}");
 }

@@ -300,6 +300,9 @@ pub struct AccessRequestView {
     pub by: String,
     /// The missing permission.
     pub access: Access,
+    /// The only folder that the request covers, with symlinks resolved; `None` means all folders.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folder: Option<String>,
 }
 
 #[cfg(test)]

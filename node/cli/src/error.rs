@@ -113,9 +113,10 @@ fn with_commands(hint: &Hint) -> String {
         Hint::Resume { .. } => "run the command again".to_owned(),
         Hint::Upgrade { machine } => format!("run `nexus upgrade` on {machine}"),
         Hint::GrantSteer { to } => format!("on that machine, run `nexus access allow {to} steer`"),
-        Hint::ChangeGrant { to } => {
-            format!("on that machine, replace the grant with `nexus access allow {to} PERMISSIONS`")
-        }
+        Hint::ChangeGrant { to } => format!(
+            "on that machine, replace the grant with `nexus access allow {to} PERMISSIONS`, and \
+             name each of its folders with `--folder DIR`"
+        ),
         Hint::MeetingActive => "`nexus meeting say ID TEXT` posts to it".to_owned(),
         Hint::MeetingArchived => "`nexus meeting show ID` shows its messages".to_owned(),
         Hint::ReopenMeeting => "`nexus meeting reopen ID` reopens it".to_owned(),

@@ -72,7 +72,8 @@ impl Components {
             runs.set_mcp_server(McpServer { program: program.to_owned(), variables });
         }
         let peers = Peers::new(context);
-        let control = Arc::new(AccessControl::new(context, &peers, rules.rights.clone()));
+        let control =
+            Arc::new(AccessControl::new(context, &peers, &programs, rules.rights.clone()));
         let audit = AuditLog::new(context);
         let remote = RemoteAgents::new(&peers, &audit);
         let remote_approval = RemoteApproval::new(&peers, &control);

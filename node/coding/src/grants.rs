@@ -11,8 +11,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use additions::Obstacle;
-use nexus_agents::programs::Programs;
-use nexus_agents::sandbox::built_in::SECRETS;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, Grant, GrantList, RightsRequest, Terms};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode};
@@ -37,7 +35,6 @@ use crate::runs::control::RunControl;
 #[derive(Debug)]
 pub struct Grants {
     context: Context,
-    programs: Arc<Programs>,
     peers: Arc<Peers>,
     control: Arc<AccessControl>,
     router: Arc<Router>,
@@ -58,7 +55,6 @@ impl Grants {
     ) -> Arc<Self> {
         Arc::new(Self {
             context: components.context.clone(),
-            programs: Arc::clone(&components.programs),
             peers: Arc::clone(&components.peers),
             control: Arc::clone(&components.control),
             router: Arc::clone(router),
@@ -162,9 +158,9 @@ impl Grants {
         mut request: RightsRequest,
         request_id: Option<&str>,
     ) -> Result<GrantList, ApiError> {
-        if request.rights.is_empty() || request.terms().is_limited() {
+        if request.rights.is_empty() || !request.agents.is_empty() {
             let text = "an answer to an access request needs permissions, and cannot limit them to \
-                        agents or folders";
+                        agents";
             return Err(ApiError::invalid(text).with_field("rights"));
         }
         if let Some(member) = self.peers.find_remote(request.device.take().as_deref())? {
@@ -175,7 +171,7 @@ impl Grants {
     }
 
     /// Approves an access request on this machine. Only `nexus access allow --on` can send terms
-    /// with limits, which replace the machine's grant as they do without `--on`.
+    /// for specific agents, which replace the machine's grant as they do without `--on`.
     async fn approve_locally(
         &self,
         by: &str,
@@ -186,16 +182,15 @@ impl Grants {
             let text = "an answer to an access request must name the requesting machine";
             return Err(ApiError::invalid(text).with_field("who"));
         };
-        let terms = validated(request.terms(), self.programs.user_home())?;
+        let terms = validated(request.terms(), &self.control)?;
         if self.control.has_denied(machine) {
             return Err(self.writer.refusal(Obstacle::Denial, machine));
         }
-        if terms.is_limited() {
+        if !terms.agents.is_empty() {
             return Box::pin(self.grant_locally(by, request, request_id)).await;
         }
-        self.writer
-            .add_permissions(by, machine, &terms.rights, request.seconds, request_id)
-            .await?;
+        self.check_other_limits(&Grantee::Member(machine), &terms, request.seconds.is_some())?;
+        self.writer.add_permissions(by, machine, &terms, request.seconds, request_id).await?;
         self.list()
     }
 
@@ -208,7 +203,7 @@ impl Grants {
         request_id: Option<&str>,
     ) -> Result<GrantList, ApiError> {
         let who = self.parse_grantee(&request.who)?;
-        let terms = validated(request.terms(), self.programs.user_home())?;
+        let terms = validated(request.terms(), &self.control)?;
         if terms.rights.is_empty() && request.seconds.is_some() {
             let text = "a time limit needs at least one permission to grant";
             return Err(ApiError::invalid(text).with_field("seconds"));
@@ -335,21 +330,10 @@ impl Grants {
 }
 
 /// Validates terms, and resolves symlinks in their folders.
-fn validated(mut terms: Terms, home: &Path) -> Result<Terms, ApiError> {
+fn validated(mut terms: Terms, control: &AccessControl) -> Result<Terms, ApiError> {
     terms.check().map_err(|text| ApiError::invalid(text).with_field("rights"))?;
     for folder in &mut terms.folders {
-        let absolute = Some(Path::new(folder)).filter(|path| path.is_absolute() && path.is_dir());
-        let real = absolute.and_then(|path| path.canonicalize().ok()?.to_str().map(str::to_owned));
-        let text =
-            || format!("folder {folder:?} not found: use the absolute path of an existing folder");
-        *folder = real.ok_or_else(|| ApiError::invalid(text()).with_field("folders"))?;
-
-        // A folder above the logins can also hold projects, so each run is checked again.
-        let mut logins = SECRETS.iter().filter_map(|name| home.join(name).canonicalize().ok());
-        if logins.any(|place| Path::new(folder).starts_with(place)) {
-            let text = format!("the folder {folder} holds logins: choose the folder of a project");
-            return Err(ApiError::invalid(text).with_field("folders"));
-        }
+        *folder = control.grantable_folder(Path::new(folder))?;
     }
     terms.folders.sort();
     terms.folders.dedup();

@@ -290,8 +290,9 @@ fn approval_item(request: &ApprovalView) -> Item {
 }
 
 fn access_item(request: &AccessRequestView) -> Item {
-    let AccessRequestView { machine, by, access } = request;
-    let key = key("access", &hash(&format!("{machine} {by} {}", access.as_str())));
+    let AccessRequestView { machine, by, access, folder } = request;
+    let folder = folder.as_deref().unwrap_or_default();
+    let key = key("access", &hash(&format!("{machine} {by} {}{folder}", access.as_str())));
     Item { from: one_line(machine), ..item(ItemKind::AccessRequest, key, access.as_str()) }
 }
 

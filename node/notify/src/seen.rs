@@ -134,7 +134,8 @@ mod tests {
     async fn repeated_access_request_is_new_again() {
         let machine = "sofa".to_owned();
         let by = "person:bob".to_owned();
-        let access_requests = vec![AccessRequestView { machine, by, access: Access::Read }];
+        let access_requests =
+            vec![AccessRequestView { machine, by, access: Access::Read, folder: None }];
         let pending = Pending { access_requests, ..Pending::default() };
         let key = entries(&pending, "person:ann").remove(0).0.key;
         let seen = SeenItems::default();

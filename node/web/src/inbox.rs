@@ -207,7 +207,10 @@ fn title(item: &Item, content: &Content<'_>) -> String {
         }
         Content::Pending(Subject::AccessRequest(request)) => match request.access {
             Access::Read => strings::access_read().to_owned(),
-            Access::Send => strings::access_send().to_owned(),
+            Access::Send => match &request.folder {
+                Some(folder) => strings::access_send_in(permissions::shown_folder(folder)),
+                None => strings::access_send().to_owned(),
+            },
             Access::Stop => strings::access_stop().to_owned(),
             Access::Full | Access::Approve | Access::Steer => strings::access_steer().to_owned(),
         },

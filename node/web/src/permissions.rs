@@ -251,14 +251,19 @@ fn request_form(visit: &Visit<'_>, request: &AccessRequestView, on: Option<&str>
         Access::Stop => strings::wants_to_stop(by, &from, to),
         Access::Full | Access::Approve | Access::Steer => strings::wants_to_steer(by, &from, to),
     };
+    let scope = match &request.folder {
+        Some(folder) => strings::covers_one_folder(shown_folder(folder)),
+        None => strings::covers_all_folders().to_owned(),
+    };
     let warning = (request.access == Access::Steer).then(strings::confirm_steering);
     html! {
         form.stack method="post" action=(PATH) {
-            p { (question) }
+            p { (question) " " (scope) }
             (ui::hidden("back", &visit.address.url()))
             (ui::hidden("machine", &request.machine))
             (ui::hidden("by", &request.by))
             (ui::hidden("access", request.access.as_str()))
+            @if let Some(folder) = &request.folder { (ui::hidden("folder", folder)) }
             @if let Some(on) = on { (ui::hidden("on", on)) }
             @let may_grant = visit.check_may_grant().is_ok();
             @if !may_grant { p.muted.small { (strings::phone_cannot_grant()) } }
@@ -275,6 +280,11 @@ fn request_form(visit: &Visit<'_>, request: &AccessRequestView, on: Option<&str>
             }
         }
     }
+}
+
+/// Returns the folder of an access request for a sentence, with invisible characters escaped.
+pub(crate) fn shown_folder(folder: &str) -> String {
+    ui::isolated(&nexus_node_format::approval::one_line(folder))
 }
 
 /// Returns the label of the form control that fills a field of a request.
@@ -295,6 +305,7 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
     let access = form.get("access").parse().unwrap_or(Access::Read);
     let machine = form.get("machine").to_owned();
     let device = form.optional("on");
+    let folder = form.optional("folder");
     let answer = |rights, seconds| RightsRequest {
         who: machine.clone(),
         rights,
@@ -307,7 +318,8 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         action @ ("always" | "once") => {
             visit.check_may_grant()?;
             let seconds = (action == "once").then_some(TEMPORARY_GRANT_SECONDS);
-            let request = answer(vec![access], seconds);
+            let folders = folder.into_iter().collect();
+            let request = RightsRequest { folders, ..answer(vec![access], seconds) };
             let id = form.request_id("access");
             Box::pin(agents.grants.approve(visit.person, request, id.as_deref())).await?;
             return Ok(done);
@@ -315,7 +327,8 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         "never" if device.is_some() => answer(Vec::new(), None),
         "never" => {
             let by = form.get("by").to_owned();
-            agents.approver.deny_access_request(&AccessRequestView { machine, by, access });
+            let request = AccessRequestView { machine, by, access, folder };
+            agents.approver.deny_access_request(&request);
             return Ok(done);
         }
         _ => parse_grant(form)?,

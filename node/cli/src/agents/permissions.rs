@@ -8,11 +8,15 @@ use nexus_contract::coding::AgentMachine;
 use nexus_contract::colleagues::{MachinePermissions, PATH_PERMISSIONS, PermissionList};
 use nexus_contract::consent::{ConsentList, PATH_CONSENT};
 use nexus_contract::http::{ClusterView, PATH_CLUSTER};
-use nexus_contract::rights::{Access, Grant, GrantList, PATH_RIGHTS, RightsRequest};
+use nexus_contract::rights::{
+    Access, AccessRequestView, Grant, GrantList, PATH_RIGHTS, RightsRequest,
+};
 use nexus_contract::{CallerId as _, ErrorCode};
 use nexus_node_config::value;
+use nexus_node_format::approval::one_line;
 use nexus_node_format::join_names;
 use nexus_node_format::time::local_text;
+use nexus_vendors::install::quoted;
 
 use crate::machine::MachineArgs;
 use crate::out::Out;
@@ -111,10 +115,29 @@ pub(super) fn show(list: &GrantList, location: &str, out: &mut Out) {
         let by = &question.by;
         let machine = &question.machine;
         let word = question.access.as_str();
+        let scope = describe_scope(question);
+        let command = allow_command(question);
         out.hint(&format!(
-            "{by} on {machine} requests `{word}` access to this machine's agents. To grant it: \
-             nexus access allow {machine} {word}"
+            "{by} on {machine} requests `{word}` access to this machine's agents, {scope}. To \
+             grant it: {command}"
         ));
+    }
+}
+
+/// Says which folders an access request covers.
+pub(crate) fn describe_scope(request: &AccessRequestView) -> String {
+    match &request.folder {
+        Some(folder) => format!("only in {}, where its agents may edit files", one_line(folder)),
+        None => "for all folders".to_owned(),
+    }
+}
+
+/// Returns the command that grants exactly what an access request asks for.
+pub(crate) fn allow_command(request: &AccessRequestView) -> String {
+    let command = format!("nexus access allow {} {}", request.machine, request.access.as_str());
+    match &request.folder {
+        Some(folder) => format!("{command} --folder {}", quoted(folder)),
+        None => command,
     }
 }
 
@@ -156,9 +179,11 @@ pub(super) fn show_elsewhere(machines: &[AgentMachine], out: &mut Out) {
             let by = &question.by;
             let machine = &question.machine;
             let word = question.access.as_str();
+            let scope = describe_scope(question);
+            let command = allow_command(question);
             out.hint(&format!(
-                "{by} on {machine} requests `{word}` access to the agents of {name}. To grant it: \
-                 nexus access allow {machine} {word} --on {name}"
+                "{by} on {machine} requests `{word}` access to the agents of {name}, {scope}. To \
+                 grant it: {command} --on {name}"
             ));
         }
     }

@@ -9,6 +9,7 @@ use nexus_contract::tasks::Task;
 use nexus_node_format::inbox::{self, Subject};
 use nexus_node_format::outbox::is_answered;
 
+use crate::agents::permissions::{allow_command, describe_scope};
 use crate::meeting::lookup::short_id;
 use crate::out::Out;
 use crate::task::show::heading;
@@ -81,8 +82,9 @@ fn plan_heading(PlanOfItem { parent, title, .. }: &PlanOfItem) -> String {
 
 /// Prints an access request.
 pub(super) fn show_access_request(request: &AccessRequestView, out: &mut Out) {
-    let AccessRequestView { machine, by, access } = request;
-    out.line(&format!("{by} on {machine} requests the permission {}", access.as_str()));
+    let AccessRequestView { machine, by, access, .. } = request;
+    let scope = describe_scope(request);
+    out.line(&format!("{by} on {machine} requests the permission {} {scope}", access.as_str()));
     if *access == Access::Steer {
         out.line("  It lets that machine read your sessions, and run anything as you.");
     }
@@ -110,11 +112,7 @@ pub(super) fn with_commands(entries: &[(Item, Subject<'_>)], tasks: &[Task], out
             Subject::Approval(approval) => agents::show_approval(approval, out),
             Subject::AccessRequest(request) => {
                 show_access_request(request, out);
-                let machine = &request.machine;
-                let access = request.access.as_str();
-                out.hint(&format!(
-                    "grant it with `nexus access allow {machine} {access} --for 1h`"
-                ));
+                out.hint(&format!("grant it with `{} --for 1h`", allow_command(request)));
             }
             Subject::Consent(request) => consent::show_request(request, out),
             Subject::Draft(meeting) => {

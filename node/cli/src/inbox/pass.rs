@@ -238,6 +238,7 @@ async fn answer_access(
             let answer = RightsRequest {
                 who: machine.clone(),
                 rights: vec![request.access],
+                folders: request.folder.iter().cloned().collect(),
                 seconds: Some(GRANT_SECONDS),
                 by: Some(caller.by()),
                 ..RightsRequest::default()
@@ -248,7 +249,8 @@ async fn answer_access(
             let grant = grants.iter().find(|it| it.who == *machine && !it.in_settings);
             out.line(&match grant.and_then(|grant| grant.until.as_deref()) {
                 Some(until) => {
-                    format!("Granted {access} to {machine} until {}.", local_text(until))
+                    let scope = agents::permissions::describe_scope(request);
+                    format!("Granted {access} to {machine} until {}, {scope}.", local_text(until))
                 }
                 None => format!("{machine} already has the permission {access}."),
             });

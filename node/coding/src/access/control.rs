@@ -5,8 +5,11 @@
 //! permission raises an access request in the web UI, and stays denied until it is approved.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 
+use nexus_agents::programs::Programs;
+use nexus_agents::sandbox::built_in::SECRETS;
 use nexus_contract::agents::{AgentKind, Run};
 use nexus_contract::rights::{Access, AccessRequestView, Terms};
 use nexus_contract::{ApiError, CallerId as _, Hint, Reason};
@@ -15,6 +18,7 @@ use nexus_domain::{NodeId, agents, cluster, consent, ownership};
 use nexus_node_core::Context;
 use nexus_raft::{Cluster, ReadError};
 use nexus_rt::Clock;
+use nexus_vendors::install::quoted;
 
 use super::meeting_answers::MeetingAnswers;
 use super::migrate::LentFile;
@@ -24,12 +28,16 @@ use crate::peers::Peers;
 use crate::protocol::Requester;
 use crate::sessions::store::SessionStore;
 
+/// The maximum length of the folder in an access request.
+const FOLDER_BYTES_MAX: usize = 1_024;
+
 /// Decides which callers may read and steer this machine's agents.
 #[derive(Debug)]
 pub(crate) struct AccessControl {
     cluster: Cluster,
     clock: Arc<dyn Clock>,
     peers: Arc<Peers>,
+    programs: Arc<Programs>,
     /// The grants from the settings, each with its grantee.
     pub(crate) configured: Vec<(String, Terms)>,
     /// Expiries that are not in the log yet.
@@ -45,12 +53,14 @@ impl AccessControl {
     pub(crate) fn new(
         context: &Context,
         peers: &Arc<Peers>,
+        programs: &Arc<Programs>,
         configured: Vec<(String, Terms)>,
     ) -> Self {
         Self {
             cluster: context.cluster.clone(),
             clock: Arc::clone(&context.clock),
             peers: Arc::clone(peers),
+            programs: Arc::clone(programs),
             configured,
             lent: LentFile::open(&context.data),
             requests: AccessRequests::default(),
@@ -175,12 +185,40 @@ impl AccessControl {
         word.match_indices('@').find_map(bound)
     }
 
+    /// Returns a folder with its symlinks resolved, if a grant may name it.
+    pub(crate) fn grantable_folder(&self, folder: &Path) -> Result<String, ApiError> {
+        let absolute = Some(folder).filter(|path| path.is_absolute() && path.is_dir());
+        let real = absolute.and_then(|path| path.canonicalize().ok()?.to_str().map(str::to_owned));
+        let text =
+            || format!("folder {folder:?} not found: use the absolute path of an existing folder");
+        let real = real.ok_or_else(|| ApiError::invalid(text()).with_field("folders"))?;
+
+        // A folder above the logins can also hold projects, so each run is checked again.
+        let home = self.programs.user_home();
+        let mut logins = SECRETS.iter().filter_map(|name| home.join(name).canonicalize().ok());
+        if logins.any(|place| Path::new(&real).starts_with(place)) {
+            let text = format!("the folder {real} holds logins: choose the folder of a project");
+            return Err(ApiError::invalid(text).with_field("folders"));
+        }
+        Ok(real)
+    }
+
     /// Returns the requester's permissions if they include one of `any`, or if `any` is empty.
     /// Otherwise fails, and may raise an access request for the first one and nothing more.
     pub(crate) fn check(
         &self,
         requester: Requester<'_>,
         any: &[Access],
+    ) -> Result<Permissions, ApiError> {
+        self.check_for_folder(requester, any, None)
+    }
+
+    /// Does the same as [`Self::check`], but limits the access request to the folder of a run.
+    pub(crate) fn check_for_folder(
+        &self,
+        requester: Requester<'_>,
+        any: &[Access],
+        folder: Option<&str>,
     ) -> Result<Permissions, ApiError> {
         let permissions = self.permissions(requester)?;
         let is_missing = |_: &&Access| !any.iter().any(|access| permissions.has(*access));
@@ -191,24 +229,42 @@ impl AccessControl {
         {
             return Err(self.denied_error(requester, &permissions, missing));
         }
+        let folder = folder.filter(|folder| !folder.is_empty());
+        if folder.is_some_and(|folder| !is_printable(folder)) {
+            let text = "the folder's path is too long or has control characters: choose another";
+            return Err(ApiError::invalid(text).with_field("workspace"));
+        }
+
+        // A folder that cannot be granted raises no request. Its refusal is the same, so that a
+        // caller without permission cannot find out which folders exist.
+        let path = folder.map(|folder| self.programs.homes().resolve_folder(folder));
+        let real = path.and_then(|path| self.grantable_folder(&path).ok());
+        let real = real.filter(|real| is_printable(real));
+        let is_grantable = folder.is_none() || real.is_some();
+        let by = requester.by.to_owned();
+        let request = AccessRequest { node: requester.node, by, access: missing, folder: real };
+        let is_denied =
+            is_grantable && self.requests.is_denied_or_raise(&request, requester.requests_access);
+
         let here = self.peers.own_name();
         let there = self.peers.name_of(requester.node);
         let verb = if missing == Access::Read { "see" } else { "control" };
-        let request =
-            AccessRequest { node: requester.node, by: requester.by.to_owned(), access: missing };
-        let narrower = match missing {
-            Access::Send => " (with `--folder DIR`, its agents may also edit files there)",
+        let option = folder.map(folder_option).unwrap_or_default();
+        let scope = match missing {
+            Access::Send if folder.is_some() => " (its agents may then edit files there)",
+            Access::Send => " (for all folders; `--folder DIR` limits it, and allows edits)",
             Access::Read | Access::Stop | Access::Full | Access::Steer | Access::Approve => "",
         };
-        let fix = format!("on {here}, run `nexus access allow {there} {}`", missing.as_str());
+        let fix =
+            format!("on {here}, run `nexus access allow {there} {}{option}`", missing.as_str());
         let refusal = |text: String| ApiError::because(Reason::NotAllowed, text);
-        Err(match self.requests.is_denied_or_raise(&request, requester.requests_access) {
+        Err(match is_denied {
             true => refusal(format!("{here} denied your request to {verb} its agents")),
             false if !requester.requests_access => {
                 refusal(format!("you need permission to {verb} the agents of {here}: {fix}"))
             }
             false => refusal(format!(
-                "you need permission to {verb} the agents of {here}: {fix}{narrower}, or approve \
+                "you need permission to {verb} the agents of {here}: {fix}{scope}, or approve \
                  the access request in its web UI"
             ))
             .awaiting_approval(),
@@ -265,12 +321,34 @@ impl AccessControl {
         ApiError::because(Reason::NotAllowed, text).with_hint(Hint::ChangeGrant { to: there })
     }
 
+    /// Returns the error for a run in a folder that the requester's permission does not cover.
+    pub(crate) fn outside_folder_error(
+        &self,
+        requester: Requester<'_>,
+        permissions: &Permissions,
+        needed: Access,
+        folder: &str,
+    ) -> ApiError {
+        if !permissions.has(needed) || !is_printable(folder) {
+            return self.denied_error(requester, permissions, needed);
+        }
+        let here = self.peers.own_name();
+        let there = self.peers.name_of(requester.node);
+        let text = format!(
+            "this needs the `{}` permission for this agent in {folder}, and your permissions on \
+             {here} are: {permissions}",
+            needed.as_str()
+        );
+        ApiError::because(Reason::NotAllowed, text).with_hint(Hint::ChangeGrant { to: there })
+    }
+
     /// Returns the pending access requests.
     pub(crate) fn pending_requests(&self) -> Vec<AccessRequestView> {
-        let named = |AccessRequest { node, by, access }| AccessRequestView {
+        let named = |AccessRequest { node, by, access, folder }| AccessRequestView {
             machine: self.peers.name_of(node),
             by,
             access,
+            folder,
         };
         let mut pending = self.requests.pending();
         if !pending.is_empty() {
@@ -287,7 +365,21 @@ impl AccessControl {
             let node = member.id;
             let by = request.by.clone();
             let access = request.access;
-            self.requests.deny(AccessRequest { node, by, access });
+            let folder = request.folder.clone();
+            self.requests.deny(AccessRequest { node, by, access, folder });
         }
     }
+}
+
+/// Returns whether a folder that another machine names can be shown on one line.
+fn is_printable(folder: &str) -> bool {
+    folder.len() <= FOLDER_BYTES_MAX && !folder.contains(char::is_control)
+}
+
+/// Returns the option of `nexus access allow` for a run's folder, which is relative to the home.
+fn folder_option(folder: &str) -> String {
+    let path = Path::new(folder);
+    let start = if path.is_absolute() || path.starts_with("~") { "" } else { "~/" };
+    let word = quoted(&format!("{start}{folder}"));
+    format!(" --folder {word}")
 }

@@ -94,6 +94,18 @@ impl RemoteApproval {
             );
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
+        let is_requested = |candidate: &AccessRequestView| {
+            let folder = candidate.folder.as_slice();
+            request.rights.iter().all(|right| candidate.access.includes(*right))
+                && (folder.is_empty() || folder == request.folders.as_slice())
+        };
+        if !request.rights.is_empty() && !pending.iter().any(is_requested) {
+            let text = format!(
+                "{who} requested access to one folder of {here}: grant only that folder, with the \
+                 command that `nexus agents` shows"
+            );
+            return Err(ApiError::because(Reason::NotAllowed, text));
+        }
         let request = Some(request).filter(|request| !request.rights.is_empty());
         if request.is_none() {
             pending.iter().for_each(|candidate| self.control.deny_request(candidate));

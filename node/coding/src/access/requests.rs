@@ -30,6 +30,8 @@ pub(crate) struct AccessRequest {
     pub(crate) node: NodeId,
     pub(crate) by: String,
     pub(crate) access: Access,
+    /// The only folder that the request covers; `None` means all folders.
+    pub(crate) folder: Option<String>,
 }
 
 impl AccessRequest {
@@ -113,8 +115,12 @@ mod tests {
     async fn pending_request_expires_sooner_than_a_denial() {
         let requests = AccessRequests::default();
         let second = Duration::from_secs(1);
-        let request =
-            AccessRequest { node: NodeId(2), by: "person:anna".into(), access: Access::Read };
+        let request = AccessRequest {
+            node: NodeId(2),
+            by: "person:anna".into(),
+            access: Access::Read,
+            folder: None,
+        };
         assert!(!requests.is_denied_or_raise(&request, false) && requests.pending().is_empty());
         assert!(!requests.is_denied_or_raise(&request, true));
         advance(second * 119).await;

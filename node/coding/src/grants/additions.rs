@@ -4,8 +4,6 @@
 //! scope and one expiry. If they cannot hold the added permissions without dropping, prolonging or
 //! widening others, the answer is refused.
 
-use std::collections::BTreeSet;
-
 use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, ErrorCode};
 
@@ -25,6 +23,8 @@ pub(super) enum Change {
 pub(super) enum Obstacle {
     /// An existing grant covers only some agents or folders.
     LimitedGrant,
+    /// An existing grant covers all folders, and the answer only some.
+    UnlimitedGrant,
     /// The temporary grant cannot keep its deadline.
     TemporaryGrant,
     /// The machine is denied, and the log lifts a denial with any grant.
@@ -38,6 +38,10 @@ impl Obstacle {
             Self::LimitedGrant => format!(
                 "{name} has a grant for specific agents or folders, which this answer would \
                  replace: to change it, run `nexus access allow` on {here}"
+            ),
+            Self::UnlimitedGrant => format!(
+                "{name} has a grant for all folders, which this answer would replace: to change \
+                 it, run `nexus access allow` on {here}"
             ),
             Self::TemporaryGrant => format!(
                 "{name} has a temporary grant, which this answer would cut short: to change it, \
@@ -58,11 +62,13 @@ impl Obstacle {
 pub(super) fn plan(
     permanent: Option<&Terms>,
     temporary: Option<(&Terms, u64)>,
-    added: &BTreeSet<Access>,
+    added: &Terms,
     until: Option<u64>,
 ) -> Result<Change, Obstacle> {
     let covers = |terms: Option<&Terms>| {
-        terms.is_some_and(|it| !it.is_limited() && added.iter().all(|access| it.has(*access)))
+        terms.is_some_and(|it| {
+            includes_scope(it, added) && added.rights.iter().all(|access| it.has(*access))
+        })
     };
     let in_force = temporary.map(|(terms, _)| terms).or(permanent);
     if covers(in_force) && (until.is_some() || covers(permanent)) {
@@ -78,18 +84,27 @@ pub(super) fn plan(
     Ok(Change::Amend { terms, deadline, afterwards })
 }
 
+/// Returns whether a grant covers all agents, and either all folders or those of an answer.
+fn includes_scope(terms: &Terms, added: &Terms) -> bool {
+    terms.agents.is_empty() && (terms.folders.is_empty() || terms.folders == added.folders)
+}
+
 /// Returns a grant's terms with further permissions, leaving out those that `steer` includes.
-fn extended(terms: Option<&Terms>, added: &BTreeSet<Access>) -> Result<Terms, Obstacle> {
+fn extended(terms: Option<&Terms>, added: &Terms) -> Result<Terms, Obstacle> {
     // A grant has no permissions here if it is limited to agents that this version does not know.
-    if terms.is_some_and(|it| it.is_limited() || it.rights.is_empty()) {
+    if terms.is_some_and(|it| !includes_scope(it, added) || it.rights.is_empty()) {
         return Err(Obstacle::LimitedGrant);
     }
+    if terms.is_some_and(|it| it.folders != added.folders) {
+        return Err(Obstacle::UnlimitedGrant);
+    }
+
     let mut rights = terms.map(|it| it.rights.clone()).unwrap_or_default();
-    rights.extend(added);
+    rights.extend(&added.rights);
     if rights.contains(&Access::Steer) {
         rights.retain(|right| matches!(right, Access::Steer | Access::Approve));
     }
-    Ok(Terms { rights, ..Terms::default() })
+    Ok(Terms { rights, ..added.clone() })
 }
 
 #[cfg(test)]
@@ -107,11 +122,11 @@ mod tests {
     #[test]
     fn answer_keeps_the_permanent_grant() {
         for until in [HOUR, None] {
-            let add = |old: &[Access], new| plan(Some(&terms(old)), None, &[new].into(), until);
+            let add = |old: &[Access], new| plan(Some(&terms(old)), None, &terms(&[new]), until);
             assert_eq!(add(&[Read], Send), Ok(Change::Grant(terms(&[Read, Send]))));
             assert_eq!(add(&[Read, Approve], Steer), Ok(Change::Grant(terms(&[Approve, Steer]))));
             assert_eq!(add(&[Steer], Read), Ok(Change::Nothing));
-            assert_eq!(plan(None, None, &[Send].into(), until), Ok(Change::Grant(terms(&[Send]))));
+            assert_eq!(plan(None, None, &terms(&[Send]), until), Ok(Change::Grant(terms(&[Send]))));
         }
     }
 
@@ -120,7 +135,7 @@ mod tests {
         let hidden = terms(&[Stop]);
         let read = terms(&[Read]);
         let add = |deadline, new, until| {
-            plan(Some(&hidden), Some((&read, deadline)), &[new].into(), until)
+            plan(Some(&hidden), Some((&read, deadline)), &terms(&[new]), until)
         };
         let amended =
             |afterwards| Change::Amend { terms: terms(&[Read, Send]), deadline: 9, afterwards };
@@ -131,10 +146,21 @@ mod tests {
     }
 
     #[test]
+    fn answer_for_a_folder_changes_no_other_scope() {
+        let in_shop = Terms { folders: vec!["/srv/shop".into()], ..Send.into() };
+        let in_blog = Terms { folders: vec!["/srv/blog".into()], ..Send.into() };
+        let add = |old: &Terms| plan(Some(old), None, &in_shop, HOUR);
+        assert_eq!(plan(None, None, &in_shop, HOUR), Ok(Change::Grant(in_shop.clone())));
+        assert_eq!(add(&in_shop), Ok(Change::Nothing));
+        assert_eq!(add(&in_blog), Err(Obstacle::LimitedGrant));
+        assert_eq!(add(&terms(&[Read])), Err(Obstacle::UnlimitedGrant));
+    }
+
+    #[test]
     fn answer_never_rewrites_a_limited_grant() {
         let in_shop = Terms { folders: vec!["/srv/shop".into()], ..Send.into() };
         let read = terms(&[Read]);
-        let added = BTreeSet::from([Send]);
+        let added = terms(&[Send]);
         let refused = Err(Obstacle::LimitedGrant);
         for until in [HOUR, None] {
             assert_eq!(plan(Some(&in_shop), None, &added, until), refused);

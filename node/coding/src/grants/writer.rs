@@ -1,6 +1,5 @@
 //! Writes changes of grants to the log, with their expiry.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use nexus_contract::ApiError;
@@ -85,7 +84,7 @@ impl GrantWriter {
         &self,
         by: &str,
         machine: NodeId,
-        added: &BTreeSet<Access>,
+        added: &Terms,
         seconds: Option<u32>,
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {

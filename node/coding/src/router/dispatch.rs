@@ -117,7 +117,15 @@ impl Dispatcher {
         if let Some(stopped) = self.interrupts.stop_for_author(requester, &request) {
             return encode(&stopped);
         }
-        let permissions = self.control.check(requester, request.required_access())?;
+        let folder = if let AgentRequest::Send { prompt, .. } | AgentRequest::Fork { prompt, .. } =
+            &request
+        {
+            prompt.workspace.as_deref()
+        } else {
+            None
+        };
+        let permissions =
+            self.control.check_for_folder(requester, request.required_access(), folder)?;
         match request {
             AgentRequest::Overview { fresh } => {
                 encode(&self.overview.view(requester, permissions, fresh).await)

@@ -235,12 +235,15 @@ impl RunLauncher {
         let folders = self.affected_folders(agent, session, workspace).await?;
         let covers =
             |access| folders.iter().all(|folder| permissions.covers(access, agent, folder));
-        if !covers(required_for(permission_mode)) {
-            return Err(self.control.denied_error(
-                requester,
-                permissions,
-                required_for(permission_mode),
-            ));
+        let needed = required_for(permission_mode);
+        // The error names only the requested folder, because a session's own may be private.
+        if let Some(named) = workspace
+            && folders.first().is_some_and(|folder| !permissions.covers(needed, agent, folder))
+        {
+            return Err(self.control.outside_folder_error(requester, permissions, needed, named));
+        }
+        if !covers(needed) {
+            return Err(self.control.denied_error(requester, permissions, needed));
         }
         Ok(!covers(Access::Full))
     }

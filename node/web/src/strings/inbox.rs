@@ -54,7 +54,10 @@ catalogue! {
     confirmation = "Needs approval to start", "开始前需要批准";
     access_request(name) = "{name} requests access", "{name} 请求访问权限";
     access_read = "To see agents and read their sessions", "查看智能体并读取其会话";
-    access_send = "To send prompts to agents, read-only", "以只读方式向智能体发送提示词";
+    access_send = "To send prompts to agents in all folders, read-only",
+        "以只读方式向所有文件夹中的智能体发送提示词";
+    access_send_in(folder) = "To send prompts to agents that may edit files in {folder}",
+        "向智能体发送提示词，智能体可编辑 {folder} 中的文件";
     access_stop = "To stop the runs of agents", "停止智能体的运行";
     access_steer = "To start and control agents", "启动并控制智能体";
     review = "Ready for review", "等待评审";

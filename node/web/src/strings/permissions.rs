@@ -55,6 +55,9 @@ catalogue! {
     wants_to_steer(name, from, to) =
         "{name} at {from} wants to steer the agents of {to}, which run any command there.",
         "{from} 上的 {name} 请求操控 {to} 上的智能体，智能体可在该机器上运行任意命令。";
+    covers_all_folders = "This covers all folders.", "此权限涵盖所有文件夹。";
+    covers_one_folder(folder) = "This covers only {folder}, where the agents may also edit files.",
+        "此权限仅涵盖 {folder}，智能体还可以编辑其中的文件。";
     person_on(name, machine) = "{name} on {machine}", "{machine} 上的 {name}";
     any_machine = "Any machine", "任何机器";
     withdraw_all = "Withdraw all", "全部撤销";

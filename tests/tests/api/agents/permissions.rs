@@ -110,6 +110,39 @@ async fn each_permission_allows_only_its_own_actions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn folder_of_logins_is_neither_granted_nor_requested() {
+    let desk = Desk::with_user_home().await;
+    let sofa = sofa(&desk.node).await;
+    let keys = folder(&desk, ".ssh");
+    let command = ["access", "allow", "sofa", "read,send", "--folder", keys.to_str().unwrap()];
+    let refused = desk.node.nexus(&command).await;
+    assert!(!refused.status.success() && refused.stderr.contains("holds logins"), "{refused}");
+
+    assert_eq!(outcome(&sofa, "send", prompt(json!({"workspace": keys}))).await, "not_allowed");
+    assert_eq!(get(&desk.node, "/api/coding/grants").await, json!({"grants": [], "requests": []}));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn command_in_the_inbox_grants_only_the_requested_folder() {
+    let (desk, sofa) = pair().await;
+    let shop = folder(&desk, "shop");
+    let private = folder(&desk, "private");
+    assert_eq!(outcome(&sofa, "send", prompt(json!({"workspace": shop}))).await, "not_allowed");
+
+    let inbox = desk.node.nexus(&["inbox"]).await.success();
+    let words = inbox.stdout.split_whitespace().chain(inbox.stderr.split_whitespace());
+    let said = words.collect::<Vec<_>>().join(" ");
+    let shown = shop.display().to_string();
+    assert!(said.contains(&format!("only in {shown}, where its agents may edit")), "{said}");
+    assert!(said.contains(&format!("allow sofa send --folder {shown} --for 1h")), "{said}");
+    assert!(!said.contains("all folders"), "{said}");
+
+    allow(&desk, &["send", "--folder", &shown, "--for", "1h"]).await;
+    assert_eq!(outcome(&sofa, "send", prompt(json!({"workspace": shop}))).await, "ok");
+    assert_eq!(outcome(&sofa, "send", prompt(json!({"workspace": private}))).await, "not_allowed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn permissions_apply_only_to_their_agents_and_folders() {
     let (desk, sofa) = pair().await;
     let shop = folder(&desk, "shop");
@@ -118,10 +151,7 @@ async fn permissions_apply_only_to_their_agents_and_folders() {
     let shown = shop.display().to_string();
     let link = desk.home.path().join("link");
     std::os::unix::fs::symlink(&shop, &link).unwrap();
-    let keys = desk.home.path().join(".ssh");
-    std::fs::create_dir_all(&keys).unwrap();
     for (terms, remedy) in [
-        (vec!["read,send", "--folder", keys.to_str().unwrap()], "holds logins"),
         (vec!["steer", "--folder", &shown], "use read,send,stop"),
         (vec!["read", "--folder", "/no/such"], "\"/no/such\" not found"),
         (vec!["full"], "grant send"),
