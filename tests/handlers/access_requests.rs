@@ -200,7 +200,7 @@ async fn answer_to_a_run_grants_only_its_folder() {
     assert_eq!(missing.replace("/gone", "/shop"), refused);
 
     let everywhere = "do=once&machine=lap&access=send&on=desk";
-    let (_, page) = sign_in(&mini, "anna").await.post("/permissions", everywhere).await;
+    let (_, page) = sign_in(&mini, "cleo").await.post("/permissions", everywhere).await;
     assert!(page.contains("grant only that folder"), "{page}");
 
     let session = sign_in(&desk, "anna").await;
