@@ -53,7 +53,7 @@ pub struct MachinePermissions {
     pub grants: Vec<Grant>,
     /// True if its tasks, settings and pushes need no consent.
     pub is_trusted: bool,
-    /// True if it is denied, and so not trusted whoever owns it.
+    /// True if the machine is denied, which overrides any trust in its owner.
     pub is_denied: bool,
     /// The unfinished tasks whose changes from it have a single consent.
     pub tasks: Vec<String>,

@@ -65,7 +65,7 @@ pub struct ConsentList {
     pub trusted: Vec<String>,
     /// The people to whom the owner always consents.
     pub trusted_people: Vec<String>,
-    /// The machines that are not trusted, whoever owns them.
+    /// The denied machines. A denial overrides any trust in their owners.
     pub denied: Vec<String>,
     /// True if permanent machines need no consent, unless they are denied.
     pub trusts_all: bool,

@@ -37,7 +37,7 @@ pub(crate) struct Choices {
     /// The machines that are always trusted. These can include former members.
     #[n(1)]
     pub(crate) trusted: BTreeSet<NodeId>,
-    /// The machines that are not trusted, whoever owns them.
+    /// The denied machines. A denial overrides any trust in their owners.
     #[n(2)]
     pub(crate) denied: BTreeSet<NodeId>,
     /// The log index of each machine's last denial, which ended all earlier consents.
