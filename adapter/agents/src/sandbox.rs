@@ -29,7 +29,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 pub use additions::{Additions, Readiness, SERVICE_LOGS, Service};
-pub use downloads::Downloads;
+pub use downloads::{Downloads, colleagues_folder};
 pub use hosts::{ALL_PUBLIC, NetworkLog, parse_host};
 pub(crate) use instance::{AgentSide, Instance, connect};
 pub use instance::{ServerPort, probe, probe_for_run, remove_folder};

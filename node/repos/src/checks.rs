@@ -43,7 +43,7 @@ use futures::FutureExt as _;
 use memory::Memory;
 use nexus_agents::repos::{Merged, Workspace};
 use nexus_agents::runs::Fence;
-use nexus_agents::sandbox::{NetworkLog, remove_folder};
+use nexus_agents::sandbox::{Downloads, NetworkLog, remove_folder};
 use nexus_domain::command::repos::Check;
 use nexus_domain::limits::repos::NOTES_MAX;
 use nexus_domain::repos::{self, Target};
@@ -60,6 +60,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit};
 use workspace::CheckWorkspace;
 
 use crate::configuring::any_is_configuring;
+use crate::consent::has_colleagues_work;
 use crate::consent_gate::ConsentGate;
 use crate::containers::Containers;
 use crate::environments::{Environments, file_error};
@@ -331,7 +332,11 @@ impl Checks {
         let admission = self.gate.admit(repo, target)?;
         let tasks = slot.tasks.clone();
         let commands = self.commands_at(repo, target).boxed().await?;
-        let workspace = self.workspace(repo, slot.clone()).await?;
+        let mut slot = slot.clone();
+        if has_colleagues_work(&self.context.cluster, &tasks)? {
+            slot = slot.for_colleagues();
+        }
+        let workspace = self.workspace(repo, slot).await?;
         Ok(Runner { checks: self, repo, target, admission, tasks, commands, workspace, fence })
     }
 
@@ -362,15 +367,17 @@ impl Checks {
     async fn turn(&self, repo: &RepoId, is_alone: bool) -> Result<OwnedSemaphorePermit, RepoError> {
         let pool = self.pool(repo);
         let downloads = self.environments.downloads(repo).of_checks();
+        let sets = [downloads.of_colleagues(), downloads];
+        let find = move || Vec::from_iter(sets.iter().flat_map(Downloads::find_installed));
         let jobs = &self.context.jobs;
-        let own = downloads.clone();
-        let has_installed = blocking(jobs, move || Ok(!own.find_installed().is_empty())).await?;
+        let own = find.clone();
+        let has_installed = blocking(jobs, move || Ok(!own().is_empty())).await?;
         if !pool.installs_artifacts(has_installed) {
             return Ok(pool.turn(is_alone || pool.uses_compose()).await);
         }
         let turn = pool.turn(true).await;
         let delete = move || {
-            let mut folders = downloads.find_installed().into_iter();
+            let mut folders = find().into_iter();
             folders.try_for_each(|it| remove_folder(&it).map_err(file_error(&it)))
         };
         blocking(jobs, delete).await.map(|()| turn)
@@ -464,8 +471,8 @@ impl Checks {
             let downloads = self.environments.downloads(&repo);
             let delete = move || {
                 let _slots = slots;
-                let deleted = downloads.delete().and(downloads.of_checks().delete());
-                let deleted = deleted.and(downloads.of_colleagues().delete());
+                let delete_both = |set: &Downloads| set.delete().and(set.of_colleagues().delete());
+                let deleted = delete_both(&downloads).and(delete_both(&downloads.of_checks()));
                 if let Err(error) = deleted.and(remove_folder(&folder)) {
                     tracing::warn!(%error, "cannot delete {}", folder.display());
                 }

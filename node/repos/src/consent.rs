@@ -4,7 +4,7 @@
 
 use nexus_domain::command::consent::Subject;
 use nexus_domain::repos::Target;
-use nexus_domain::{RepoId, TaskId, consent};
+use nexus_domain::{NodeId, RepoId, TaskId, consent, ownership, tasks};
 use nexus_node_core::machines::Machines;
 use nexus_raft::Cluster;
 
@@ -59,6 +59,41 @@ pub(crate) fn require_push(
 ) -> Result<(), RepoError> {
     require(cluster, &Subject::Settings(repo.clone()))?;
     tasks.iter().try_for_each(|task| require(cluster, &Subject::Push(*task)))
+}
+
+/// Returns whether another person has instructed or worked on one of these tasks, or on an unlanded
+/// task below it. Consent lets such code run, but not with the owner's caches.
+pub(crate) fn has_colleagues_work(cluster: &Cluster, ids: &[TaskId]) -> Result<bool, RepoError> {
+    let sources = cluster.read_local(|view| {
+        let mut sources = Vec::new();
+        for id in ids {
+            let Some(work) = tasks::task(view, *id)?.and_then(|task| task.workflow) else {
+                continue;
+            };
+            let below = tasks::unlanded_below(view, &work)?.into_iter();
+            for ledger in below.filter_map(|task| task.workflow?.consent).chain(work.consent) {
+                sources.extend(ledger.sources());
+            }
+        }
+        Ok(sources)
+    })?;
+    has_colleagues_machine(cluster, &sources)
+}
+
+/// Returns whether one of these machines belongs to someone other than this machine's owner.
+pub(crate) fn has_colleagues_machine(
+    cluster: &Cluster,
+    nodes: &[NodeId],
+) -> Result<bool, RepoError> {
+    let own = cluster.node();
+    Ok(cluster.read_local(|view| {
+        for node in nodes {
+            if *node != own && !ownership::have_same_owner(view, own, *node)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    })?)
 }
 
 /// Returns whether the owner has declined the current head of a target branch.

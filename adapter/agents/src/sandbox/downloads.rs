@@ -3,7 +3,7 @@
 //! They hold only what a tool has downloaded, or has stored under a hash of its inputs. Everything
 //! else, such as Poetry's environments, stays in the workspace's own home and goes with it. Agents
 //! and checks each have their own set, because an agent may patch a dependency where it finds it.
-//! For the same reason, work for other people has a third set.
+//! For the same reason, work for other people has its own copy of both sets.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -51,8 +51,8 @@ const MAVEN_INSTALLED: &str = "maven-metadata-local.xml";
 const MAVEN_FAILED: &str = "lastUpdated";
 /// The name of the checks' set, beside that of the agents.
 const OF_CHECKS: &str = "check-caches";
-/// The name of the set of other people's tasks, and of previews.
-const OF_COLLEAGUES: &str = "colleague-caches";
+/// The start of the name of a folder that only work for other people uses.
+const COLLEAGUE_PREFIX: &str = "colleague-";
 /// The file that marks a set with which commands have passed.
 const PASSED: &str = "passed";
 /// The files with which cargo locks its downloads.
@@ -77,10 +77,10 @@ impl Downloads {
         Self(self.0.with_file_name(OF_CHECKS))
     }
 
-    /// Returns the set of work for other people, given that of the owner's agents.
+    /// Returns the set of work for other people, given the owner's set of agents or of checks.
     #[must_use]
     pub fn of_colleagues(&self) -> Self {
-        Self(self.0.with_file_name(OF_COLLEAGUES))
+        Self(colleagues_folder(&self.0))
     }
 
     /// Returns a set that may take this one's place.
@@ -144,6 +144,13 @@ impl Downloads {
         }
         installed
     }
+}
+
+/// Returns the folder that work for other people uses in place of one with the owner's caches.
+pub fn colleagues_folder(folder: &Path) -> PathBuf {
+    let name = folder.file_name().unwrap_or_default().to_string_lossy();
+    let name = name.strip_prefix(COLLEAGUE_PREFIX).unwrap_or(&name);
+    folder.with_file_name(format!("{COLLEAGUE_PREFIX}{name}"))
 }
 
 /// Returns the place of a shared folder or lock, below the repository's folder of downloads.

@@ -18,6 +18,7 @@ use nexus_domain::{CommitId, RepoId, TaskId};
 use super::commands::BUILT_IN_CHECK;
 use super::trial::Trial;
 use super::{Checks, Commands};
+use crate::consent::has_colleagues_work;
 use crate::error::{RepoError, blocking};
 
 /// The files that such a task may change.
@@ -57,7 +58,10 @@ impl Checks {
             Err(why) => return Ok(refusal(why)),
         };
 
-        let executor = self.environments.executor(repo, None).await?.for_checks();
+        let mut executor = self.environments.executor(repo, None).await?.for_checks();
+        if has_colleagues_work(&self.context.cluster, &[task])? {
+            executor = executor.for_colleagues();
+        }
         let Executor::Sandbox(sandbox) = executor else {
             return Err(RepoError::Unavailable(NO_SANDBOX.to_owned()));
         };

@@ -2,12 +2,15 @@
 //!
 //! Unreviewed code never runs in the queue's workspace, so it cannot leave files in that build
 //! cache, and a long check of a task delays a merge only if one of the two has to run alone.
+//!
+//! Each slot has a second folder for other people's code, which never gets the owner's caches.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::{join, select_all};
+use nexus_agents::sandbox::colleagues_folder;
 use nexus_domain::TaskId;
 use tokio::sync::{Mutex, OwnedMutexGuard, OwnedSemaphorePermit, Semaphore, watch};
 
@@ -25,24 +28,41 @@ const TURNS: u16 = 64;
 /// The exclusive use of a workspace's folder, until the last clone is dropped.
 #[derive(Debug, Clone)]
 pub(crate) struct Slot {
-    folder: Arc<OwnedMutexGuard<PathBuf>>,
+    /// The lock, which holds the owner's folder.
+    lock: Arc<OwnedMutexGuard<PathBuf>>,
+    /// The folder that replaces the owner's, if another person's code runs.
+    colleagues_folder: Option<PathBuf>,
     /// The tasks whose code runs in the workspace. Each command needs consent for all of them.
     pub(super) tasks: Vec<TaskId>,
 }
 
 impl Slot {
+    fn new(lock: OwnedMutexGuard<PathBuf>) -> Self {
+        Self { lock: Arc::new(lock), colleagues_folder: None, tasks: Vec::new() }
+    }
+
     /// Names the tasks whose code will run.
     pub(crate) fn with_tasks(self, tasks: Vec<TaskId>) -> Self {
         Self { tasks, ..self }
     }
 
+    /// Switches to the caches of other people's code.
+    pub(crate) fn for_colleagues(self) -> Self {
+        let folder = colleagues_folder(self.lock.as_path());
+        Self { colleagues_folder: Some(folder), ..self }
+    }
+
+    pub(super) fn is_for_colleagues(&self) -> bool {
+        self.colleagues_folder.is_some()
+    }
+
     pub(super) fn folder(&self) -> &Path {
-        self.folder.as_path()
+        self.colleagues_folder.as_deref().unwrap_or(self.lock.as_path())
     }
 
     /// Returns whether this is the queue's workspace, in which only approved code runs.
     pub(super) fn is_for_queue(&self) -> bool {
-        self.folder.ends_with("queue")
+        self.lock.ends_with("queue")
     }
 }
 
@@ -114,7 +134,7 @@ impl Pool {
     pub(super) fn for_preview(&self) -> Option<(Slot, watch::Receiver<()>)> {
         let evicted = self.evictions.subscribe();
         let folder = self.previews.iter().find_map(|it| Arc::clone(it).try_lock_owned().ok())?;
-        Some((Slot { folder: Arc::new(folder), tasks: Vec::new() }, evicted))
+        Some((Slot::new(folder), evicted))
     }
 
     /// Waits until no slot is in use, and takes them all. Previews are stopped.
@@ -133,7 +153,7 @@ impl Pool {
 
 fn take(folder: &Arc<Mutex<PathBuf>>) -> impl Future<Output = Slot> + use<> {
     let folder = Arc::clone(folder);
-    async move { Slot { folder: Arc::new(folder.lock_owned().await), tasks: Vec::new() } }
+    async move { Slot::new(folder.lock_owned().await) }
 }
 
 #[cfg(test)]
@@ -163,6 +183,15 @@ mod tests {
         assert!(pool.for_queue().now_or_never().is_none());
         drop(in_thread);
         assert_eq!(pool.all().await.len(), TASK_SLOTS + PREVIEW_SLOTS + 2);
+    }
+
+    #[tokio::test]
+    async fn colleagues_get_another_folder_of_the_same_slot() {
+        let pool = Pool::new("pool".into());
+        let slot = pool.for_queue().await.for_colleagues();
+        assert_eq!(slot.folder(), Path::new("pool/colleague-queue"));
+        assert!(slot.is_for_queue());
+        assert!(pool.for_queue().now_or_never().is_none());
     }
 
     #[tokio::test]

@@ -9,6 +9,7 @@
 use std::path::Path;
 
 use futures::FutureExt as _;
+use nexus_agents::Executor;
 use nexus_agents::repos::Isolation;
 use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::Check;
@@ -20,6 +21,7 @@ use super::pauses::Cause;
 use super::workspace::CheckWorkspace;
 use super::{Checks, Commands, faults};
 use crate::consent_gate::Admission;
+use crate::environments::file_error;
 use crate::error::{RepoError, blocking};
 
 /// The name that a failed `pre-push` hook has in place of its command.
@@ -55,7 +57,7 @@ impl Runner<'_> {
         let checks = self.checks;
         let repo = self.repo;
         let commands = &self.commands;
-        let executor = checks.executor(repo, None, commands.check.is_some()).await?.for_checks();
+        let executor = self.executor(commands.check.is_some()).await?;
         let checkout = self.workspace.check_out(commit, commands).await?;
         let replica = checks.replicas.open(repo).await?;
         let own = commit.to_owned();
@@ -79,11 +81,17 @@ impl Runner<'_> {
         workspace.clear_home().await?;
         checks.memory(repo, |it| it.record_refused(commit, workspace.network_log().refused));
         let ran = checks.explain(repo, &workspace, ran)?;
-        if ran.passed() {
+        if ran.passed() && !workspace.is_for_colleagues() {
             checks.environments.downloads(repo).of_checks().record_pass();
         }
         checks.memory(repo, |it| it.record(self.target, inputs, &ran));
         Ok(ran)
+    }
+
+    /// Returns the place for the commands, with the downloads that belong to the workspace.
+    async fn executor(&self, is_check: bool) -> Result<Executor, RepoError> {
+        let executor = self.checks.executor(self.repo, None, is_check).await?.for_checks();
+        Ok(if self.workspace.is_for_colleagues() { executor.for_colleagues() } else { executor })
     }
 
     /// Returns the verdict on a commit whose first run has failed.
@@ -178,7 +186,7 @@ impl Runner<'_> {
         commit: &CommitId,
         is_alone: bool,
     ) -> Result<Check, RepoError> {
-        let executor = self.checks.executor(self.repo, None, true).await?.for_checks();
+        let executor = self.executor(true).await?;
         let checkout = self.workspace.check_out(commit, &self.commands).await?;
         let (hook, executor) =
             self.workspace.pre_push_command(hooks, executor, push, commit).await?;
@@ -210,7 +218,12 @@ impl Runner<'_> {
             return Ok(failed);
         }
         self.workspace.delete().await?;
-        // The trial replaces the sandbox's package caches, and finds a new need for the host.
+        if self.workspace.is_for_colleagues() {
+            let damaged = checks.environments.downloads(repo).of_checks().of_colleagues();
+            let empty = move || damaged.replace(None).map_err(file_error(&damaged.0));
+            blocking(&checks.context.jobs, empty).await?;
+        }
+        // The trial replaces the owner's package caches, and finds a new need for the host.
         if checks.environments.has_trial(repo)? && checks.baseline(repo, true).await?.passed() {
             checks.baseline(repo, false).await?;
         }

@@ -44,6 +44,8 @@ pub(super) struct Checkout {
     included: u64,
     /// True if unreviewed code may have written its caches. The queue does not reuse such a pass.
     has_unreviewed_caches: bool,
+    /// True if it has the caches of other people's code. The owner's checks reuse no such pass.
+    is_for_colleagues: bool,
 }
 
 /// A workspace, and the exclusive use of it.
@@ -85,6 +87,10 @@ impl CheckWorkspace {
 
     pub(super) fn with_executor(self, executor: Executor) -> Self {
         Self { executor, ..self }
+    }
+
+    pub(super) fn is_for_colleagues(&self) -> bool {
+        self.slot.is_for_colleagues()
     }
 
     /// Returns the connections that the last check could not make.
@@ -155,6 +161,7 @@ impl CheckWorkspace {
         let commit = commit.to_owned();
         let caches = commands.caches.clone();
         let is_for_queue = self.slot.is_for_queue();
+        let is_for_colleagues = self.is_for_colleagues();
         self.git(move |workspace| {
             let reset = || workspace.reset_clean(&commit, caches.as_deref());
             let notes = reset_or_recreate(workspace.folder(), &reset)?;
@@ -165,6 +172,7 @@ impl CheckWorkspace {
                 notes: shorten(&notes, NOTE_CHARS_MAX, ""),
                 included: included.finish(),
                 has_unreviewed_caches: !is_for_queue && workspace.has_caches()?,
+                is_for_colleagues,
             })
         })
         .await

@@ -134,7 +134,11 @@ impl<'a> Round<'a> {
         let timeout = self.timeout;
         let repo = self.job.repo.clone();
         let target = self.target.clone();
-        let tasks = task_ids(chain);
+        // A colleague's later change must not decide which caches an earlier commit gets.
+        let mut tasks = task_ids(chain);
+        if let Some(position) = chain.iter().position(|link| link.commit == commit) {
+            tasks.truncate(position + 1);
+        }
         Box::pin(async move {
             let result = if let Some(worker) = &worker {
                 let branch = target.branch;

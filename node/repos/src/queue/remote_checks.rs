@@ -11,6 +11,7 @@ use nexus_domain::{NodeId, consent, repos};
 use super::MergeQueue;
 use super::job::Job;
 use super::round::outdated;
+use crate::consent::has_colleagues_machine;
 use crate::error::RepoError;
 use crate::log::read_confirmed;
 use crate::replicas::{CheckRequest, IncomingCheck};
@@ -92,7 +93,10 @@ impl MergeQueue {
         }
         let slot = tokio::time::timeout(SLOT_TIMEOUT, self.checks.queue_slot(&repo)).await;
         let slot = slot.map_err(|_elapsed| RepoError::Unavailable("it is busy".to_owned()))?;
-        let slot = slot.with_tasks(if is_head { Vec::new() } else { tasks });
+        let mut slot = slot.with_tasks(if is_head { Vec::new() } else { tasks });
+        if !is_head && has_colleagues_machine(cluster, &[from])? {
+            slot = slot.for_colleagues();
+        }
         let check = self.checks.once(&repo, &target, &slot, &commit, None).boxed().await?;
         if check.as_ref().is_some_and(|check| check.exit_code == Some(NOT_FOUND)) {
             return Err(RepoError::Unavailable("it may lack a program of the check".to_owned()));

@@ -1,7 +1,7 @@
 //! The lap's own checks of consent, just before it runs or pushes the desk's code.
 
-use nexus_tests::process::TIMEOUT;
-use nexus_tests::repos::{Link, Team, TeamSetup, write_file};
+use nexus_tests::process::{TIMEOUT, text};
+use nexus_tests::repos::{Link, PROJECT, Team, TeamSetup, write_file};
 use nexus_tests::wait;
 
 use super::{DESK, LAP, assert_has, assert_no_failure, head};
@@ -90,6 +90,43 @@ async fn colleagues_task_writes_no_download_of_the_owners_tasks() {
     })
     .await;
     assert!(!found.contains("/caches/"), "{found}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn checks_see_only_the_caches_of_the_same_person() {
+    let team = Box::pin(TeamSetup::new(Link::Loopback).start_colleagues()).await;
+    let desk = &team.machines[DESK];
+    team.create_project(&[(".gitignore", "build\n"), ("step-0", "true\n")]).await;
+    // Every task starts behind the head, so that the queue cannot reuse the review's pass.
+    let start = desk.git(&["rev-parse", "HEAD"]).await;
+    desk.commit("Move the head", &[("news.txt", "")]).await;
+    desk.git(&["push", "origin", "main"]).await;
+    desk.node.trust_all().await;
+    let run_last_step = "--check=for step in step-*; do :; done; sh -eux $step";
+    desk.add_repository(&["--sandbox", "--max-agents=0", "--cache=/build", run_last_step]).await;
+
+    let write = "mkdir -p build; touch build/$own ~/.npm/$own";
+    let read = "ls build/$own ~/.npm/$own";
+    let steps = [(DESK, LAP, write), (LAP, DESK, write), (DESK, LAP, read), (LAP, DESK, read)];
+    for (number, (own, other, action)) in (1..).zip(steps) {
+        let name = format!("step-{number}");
+        let add = ["task", "add", &name, "-c", "it works", "--project", PROJECT, "--json"];
+        let added = team.machines[own].try_nexus(&add).await.success().json();
+        let id = text(&added["task_id"]);
+        team.wait_for_stage(&id, "ready").await;
+
+        let script =
+            format!("own={own}; test ! -e build/{other}; test ! -e ~/.npm/{other}; {action}");
+        desk.nexus(&["task", "claim", &id]).await;
+        desk.git(&["checkout", "--detach", &start]).await;
+        desk.commit("Add a step", &[(name.as_str(), script.as_str())]).await;
+        desk.git(&["push", "nexus", &format!("HEAD:refs/heads/task/{id}")]).await;
+        desk.nexus(&["task", "submit", &id, "--output", "It has a step."]).await;
+        team.wait_for(&id, "its check", |task| task.code()["check"]["passed"] == true).await;
+
+        drop(desk.node.nexus(&["task", "approve", &id, "--as", "bob"]).await.success());
+        team.wait_for_stage(&id, "done").await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
