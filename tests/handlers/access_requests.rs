@@ -162,6 +162,34 @@ async fn grant_under_another_name_cannot_lift_a_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn answer_cannot_lift_a_limit_of_the_grant_to_the_machines_owner() {
+    let [desk, lap, _mini] = three_colleagues(["desk", "lap", "mini"]).await;
+    let folder = tempfile::tempdir().unwrap();
+    let folders = json!([folder.path().canonicalize().unwrap()]);
+    let person = format!("person:{}", owner_of(&lap).await);
+    let limited = json!({"who": person, "rights": ["read"], "folders": folders, "seconds": 1_800});
+    grant(&desk, limited).await;
+
+    let answer = json!({"who": "lap", "rights": ["send"], "folders": folders, "seconds": 600});
+    for lifted in ["folders", "seconds"] {
+        let mut wider = answer.clone();
+        wider.as_object_mut().unwrap().remove(lifted);
+        let refused = desk.http().post(PATH_ACCESS, &wider).await.unwrap_err();
+        assert!(
+            refused.to_string().contains(&format!("`nexus access deny {person}`")),
+            "{refused}"
+        );
+    }
+    let session = sign_in(&desk, "anna").await;
+    let (status, page) = session.post("/permissions", "do=always&machine=lap&access=send").await;
+    assert!(status == 409 && page.contains("would lift the limits"), "{status} {page}");
+    assert!(grant_of(&desk, "lap").await.is_null());
+
+    desk.http().post(PATH_ACCESS, &answer).await.unwrap();
+    assert_eq!(grant_of(&desk, "lap").await["folders"], folders);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_a_name_without_an_owner_is_open_to_any_machine() {
     let [desk, lap, _mini] = three_colleagues(["desk", "lap", "mini"]).await;
     let person = format!("person:{}", owner_of(&lap).await);
