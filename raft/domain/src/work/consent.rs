@@ -42,6 +42,7 @@ pub(crate) use crate::work::consent::ledger::{
 };
 pub use crate::work::consent::ledger::{Ledger, given_for_tasks};
 pub(crate) use crate::work::consent::renaming::rename_person;
+pub(crate) use crate::work::consent::requests::record_assignment;
 pub use crate::work::consent::requests::{Request, requests};
 pub use crate::work::consent::settings::{Pending, ProposedSettings, pending_settings};
 pub(crate) use crate::work::consent::settings::{

@@ -246,7 +246,7 @@ fn agent_claims_a_colleagues_task_only_after_its_owner_has_agreed() {
         owners.run(BEN, plan(None));
     }
     owners.refuse(WORKER, claim(1), "it comes from ben");
-    owners.agree_to(TaskId(1), ANNA, WORKER);
+    owners.agree_to(TaskId(1), BEN, WORKER);
     owners.run(WORKER, claim(1));
 
     // A person's claim needs no other yes, and neither covers another task.
@@ -254,6 +254,45 @@ fn agent_claims_a_colleagues_task_only_after_its_owner_has_agreed() {
     owners.refuse(WORKER, claim(3), "nexus access trust NAME");
     owners.run(ALPHA, trust_person(BEN));
     owners.run(WORKER, claim(3));
+}
+
+fn assign_to((_, agent): Sender) -> Command {
+    step(TaskId(1), Move::Assign { owner: Some(agent.into()), tokens_max: None })
+}
+
+fn first_stage(owners: &Owners) -> tasks::Stage {
+    tasks::task(&owners.store, TaskId(1)).unwrap().unwrap().stage()
+}
+
+#[test]
+fn person_who_assigns_a_task_to_their_own_agent_has_consented_to_it() {
+    let mut owners = start();
+    owners.run(BEN, plan(None));
+    owners.run(BEN, plan(None));
+    owners.run(ANNA, assign_to(WORKER));
+    assert_eq!(first_stage(&owners), tasks::Stage::InProgress);
+    assert!(missing(&owners, ALPHA).is_empty() && requests(&owners, ALPHA).is_empty());
+
+    // The consent covers neither another task nor a later change.
+    owners.refuse(WORKER, step(TaskId(2), Move::Claim), "it comes from ben");
+    owners.run(BEN, assign_to(WORKER));
+    assert_eq!(missing(&owners, ALPHA), [BETA.0]);
+}
+
+#[test]
+fn assignment_is_no_consent_unless_a_person_chooses_their_own_agent() {
+    let bens_agent = (BETA.0, "claude:helper");
+    for (by, to) in
+        [(BEN, WORKER), (WORKER, WORKER), (TOKEN, WORKER), (ANNA, bens_agent), (ANNA, ANNA)]
+    {
+        let mut owners = start();
+        owners.register(bens_agent);
+        // An agent can assign only a task that it has created.
+        owners.run(by, plan(None));
+        owners.run(BEN, step(TaskId(1), Move::Depend(Vec::new())));
+        owners.run(by, assign_to(to));
+        assert_eq!(missing(&owners, ALPHA), [BETA.0], "{by:?} assigns to {to:?}");
+    }
 }
 
 #[test]

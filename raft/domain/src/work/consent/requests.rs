@@ -1,5 +1,6 @@
 //! The open requests for consent, and their answers.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -7,13 +8,13 @@ use alloc::vec::Vec;
 use nexus_ids::{NodeId, TaskId};
 
 use super::backlog::UNKNOWN;
-use super::ledger::untrusted_editors;
+use super::ledger::{machine_of, untrusted_editors};
 use super::{
     Answer, Backlog, Block, SharedSettings, Subject, TaskSources, Trust, heads, settings,
     sources_of, trust,
 };
 use crate::cluster;
-use crate::conversation::profiles;
+use crate::conversation::{people, profiles, tokens};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
 use crate::protocol::limits::consent::LISTED_MAX;
@@ -287,6 +288,42 @@ fn describe_task(
             .extend(parent.workflow.iter().flat_map(|it| &it.criteria).map(|it| format!("- {it}")));
     }
     Ok(lines.join("\n"))
+}
+
+/// Records the consent of a person who assigns a task to an agent on one of their own machines. It
+/// covers as much as a yes to the task's request, and so no later change.
+pub(crate) fn record_assignment(
+    context: &mut Context<'_>,
+    id: TaskId,
+    work: &mut Workflow,
+    by: &str,
+) -> Result<(), Fault> {
+    // In an old entry, any machine may have used the person's name.
+    if context.shares_names || !people::is_person(by) || tokens::token_of(by).is_some() {
+        return Ok(());
+    }
+    let Some(agent) = work.owner.as_deref().filter(|it| !people::is_person(it)) else {
+        return Ok(());
+    };
+    let Some(machine) = machine_of(context.state, agent)? else { return Ok(()) };
+    let known = Trust::load(context.state)?;
+    if !known.answers_for(context.node, machine) {
+        return Ok(());
+    }
+
+    let sources = TaskSources::load(context.state, work)?;
+    let mut names = Vec::new();
+    for source in sources.missing(&known, machine, Some(agent)) {
+        names.push(cluster::display_name(context.state, source)?);
+    }
+    if names.is_empty() {
+        return Ok(());
+    }
+
+    let machines = known.represented_by(context.node);
+    work.consent = Some(Box::new(sources.give(&known, &machines, context.index, false)));
+    let detail = format!("from {}", names.join(", "));
+    audit::record_by(context, by, "consent.give", &format!("task {id}"), &detail)
 }
 
 /// Applies a person's answer for all of their machines.

@@ -137,7 +137,8 @@ impl Owners {
         self.report(task, Report::Publishing { task, result, branch })
     }
 
-    /// If a task lacks the consent of [`ALPHA`], has `by` assign it to an agent there, and agrees.
+    /// If a task lacks the consent of [`ALPHA`], has its author `by` assign it to an agent there,
+    /// and answers the request.
     pub(crate) fn agree_to(&mut self, task: TaskId, by: Sender, (_, agent): Sender) {
         let subject = Subject::Task(task);
         if consent::missing(&self.store, ALPHA.0, &subject).unwrap().is_empty() {

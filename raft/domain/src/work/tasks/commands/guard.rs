@@ -165,7 +165,7 @@ fn check_consent(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandErr
     let name = trust.person_name(source).unwrap_or(machine_name);
     let why = format!(
         "it comes from {name}, so your user must agree: `nexus access trust NAME`, or once with \
-         `nexus task reassign ID AGENT` and `nexus access consent`"
+         `nexus task reassign ID AGENT`"
     );
     Err(update.conflict(&why).into())
 }

@@ -205,6 +205,7 @@ fn assign(
     }
     update.workflow.owner = owner;
     update.workflow.started = None;
+    consent::record_assignment(context, update.task.id, &mut update.workflow, &update.by)?;
     update.enqueue_and_begin(context)?;
     Ok(timers::schedule_assignment(context)?)
 }
