@@ -96,6 +96,14 @@ fn only_the_owner_answers_and_on_any_permanent_machine() {
 }
 
 #[test]
+fn request_names_the_tasks_repository() {
+    let mut owners = with_annas_worker();
+    owners.run(BEN, plan(None));
+    let change = requests(&owners, ALPHA).remove(0).change;
+    assert_eq!(change.lines().next(), Some("Its repository is shop."));
+}
+
+#[test]
 fn always_covers_the_future_machines_of_both_people_until_a_denial() {
     let mut owners = with_annas_worker();
     owners.run(BEN, plan(None));

@@ -248,7 +248,8 @@ fn describe_task(
 ) -> Result<String, Fault> {
     let id = task.id;
     let code = work.code.as_ref();
-    let mut lines = Vec::new();
+    let repo = work.repository(state)?;
+    let mut lines = Vec::from_iter(repo.map(|it| format!("Its repository is {}.", it.name)));
     if is_push && let Some(node) = work.consent.as_ref().and_then(|it| it.approver()) {
         let machine = cluster::display_name(state, node)?;
         lines.push(format!(
