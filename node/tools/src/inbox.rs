@@ -12,7 +12,9 @@ use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending, RefusedTask, 
 use nexus_contract::tasks::Task;
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint};
 use nexus_domain::command::{NotificationCommand, Room};
-use nexus_domain::{Actor, Command, Epoch, Fault, Read, TaskId, chat, notifications, repos, rooms};
+use nexus_domain::{
+    Actor, Command, Epoch, Fault, NodeId, Read, TaskId, chat, notifications, repos, rooms,
+};
 use nexus_node_coding::Approver;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, errors, problems};
@@ -96,7 +98,7 @@ impl Inbox {
                 .map_err(errors::read_failed)?,
             repository_alerts: context
                 .cluster
-                .read_local(|view| repository_alerts(view, person))
+                .read_local(|view| repository_alerts(view, person, context.cluster.node()))
                 .map_err(errors::read_failed)?,
             saved_changes: context
                 .cluster
@@ -198,12 +200,34 @@ fn plan_titles(state: &dyn Read, tasks: &[Task]) -> Result<BTreeMap<String, Stri
     Ok(titles)
 }
 
-fn repository_alerts(state: &dyn Read, person: &str) -> Result<Vec<RepositoryAlert>, Fault> {
+/// Returns whether an alert concerns the owner of a machine. Only the person who has a single copy
+/// can push it to origin.
+fn concerns(state: &dyn Read, alert: &repos::Alert, node: NodeId) -> Result<bool, Fault> {
+    if !alert.key.ends_with(":single-copy") {
+        return Ok(true);
+    }
+    let repo = repos::repository(state, &alert.repo)?.unwrap_or_default();
+    let Some(holder) = repo.holders.first() else { return Ok(true) };
+    nexus_domain::consent::answers_for(state, node, holder.node)
+}
+
+fn repository_alerts(
+    state: &dyn Read,
+    person: &str,
+    node: NodeId,
+) -> Result<Vec<RepositoryAlert>, Fault> {
+    let mut relevant = Vec::new();
+    for alert in repos::alerts(state)? {
+        if concerns(state, &alert, node)? {
+            relevant.push(alert);
+        }
+    }
+
     let refused = |(id, epoch): &(TaskId, Epoch)| {
         let revision = nexus_domain::tasks::task(state, *id)?.map_or(0, |task| task.revision());
         Ok(RefusedTask { id: id.to_string(), epoch: epoch.0, revision })
     };
-    let alerts = repos::alerts(state)?.into_iter().map(|alert| {
+    let alerts = relevant.into_iter().map(|alert| {
         Ok(RepositoryAlert {
             repository: alert.name,
             key: alert.key,

@@ -52,9 +52,9 @@ pub(crate) async fn pending_items(
         for found in meetings::waiting_for(view, person)? {
             drafts.push(crate::messaging::meetings::view::meeting(&found, &machines));
         }
-        let board = BoardView::new(view, context);
+        let board = BoardView::new(view, context).for_person(person, context.cluster.node());
         let board = match detail {
-            Detail::WithActions => board.for_person(person, context.cluster.node()),
+            Detail::WithActions => board,
             Detail::ItemsOnly => board.without_actions(),
         };
         Ok(Pending { drafts, ..pending::tasks_for(&board, person)? })

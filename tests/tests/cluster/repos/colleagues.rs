@@ -81,6 +81,29 @@ async fn colleagues_get_from_an_invite_to_a_merged_task_with_two_decisions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn inbox_leaves_a_review_and_a_single_copy_to_the_repositorys_owner() {
+    let team = colleagues(&[]).await;
+    let author = &team.machines[DESK];
+    let owner = &team.machines[LAP];
+    let reviews = async |machine: &Machine| {
+        let inbox = machine.try_nexus(&["inbox", "--json"]).await.success().json();
+        let items = inbox["pending"]["items"].as_array().unwrap();
+        items.iter().filter(|item| item["kind"] == "review").count()
+    };
+
+    let task = add_task(&team, DESK, "Add a cart").await;
+    answer(owner, "task", "Its repository is", &["consent"]).await;
+    team.wait_for_stage(&task, "review").await;
+    assert_eq!([reviews(author).await, reviews(owner).await], [0, 1]);
+
+    owner.nexus(&["task", "approve", &task]).await;
+    assert_no_failure(&team.wait_for_stage(&task, "done").await);
+    assert_has(&owner.nexus(&["inbox"]).await, "single copy");
+    let inbox = author.nexus(&["inbox"]).await;
+    assert!(!inbox.contains("single copy"), "{inbox}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn temporary_machine_is_refused_or_asks_and_is_audited() {
     let team = colleagues(&["--check", "true"]).await;
     let lap = &team.machines[LAP];

@@ -1,11 +1,11 @@
 //! Finds the tasks that wait for a person. Finished tasks are not read.
 
 use nexus_contract::inbox::Pending;
-use nexus_domain::Fault;
-use nexus_domain::tasks::{self, Stage, Task};
+use nexus_domain::tasks::{self, Action, Person, Stage, Task};
+use nexus_domain::{Fault, Rejection, cluster};
 
 use super::board::STAGE_MAX;
-use super::standing::{self, Standing};
+use super::standing::{self, Party, Standing};
 use super::{BoardView, to_tasks};
 
 /// The number of a person's to-dos in an Inbox. Further ones follow when these are done.
@@ -50,8 +50,11 @@ pub fn tasks_for(state: &BoardView<'_>, person: &str) -> Result<Pending, Fault> 
                 } else if stuck.len() <= STAGE_MAX && state.is_stuck(&task)? {
                     stuck.push(task);
                 }
-            } else if Standing::of(state, &task)?.waits_for.includes(person) {
-                waiting.push(task);
+            } else {
+                let party = Standing::of(state, &task)?.waits_for;
+                if party.includes(person) && !is_review_for_others(state, &task, &party)? {
+                    waiting.push(task);
+                }
             }
         }
         add(waiting);
@@ -74,4 +77,31 @@ pub fn tasks_for(state: &BoardView<'_>, person: &str) -> Result<Pending, Fault> 
 
     let tasks = to_tasks(state, &found)?;
     Ok(Pending { tasks, more_tasks, ..Pending::default() })
+}
+
+/// Returns whether the view's person may not approve a result, and another person who gets its
+/// review may. A result that nobody can approve stays in every Inbox, so that it is noticed.
+fn is_review_for_others(state: &BoardView<'_>, task: &Task, party: &Party) -> Result<bool, Fault> {
+    let (Some(own), Some(work)) = (state.person, &task.workflow) else { return Ok(false) };
+    if work.stage != Stage::Review || work.has_proposal() {
+        return Ok(false);
+    }
+    // An agent's question gets a conflict instead, and any person can reply to it.
+    let refusal = tasks::refusal_of(state, task, own, Action::Accept)?;
+    if !matches!(refusal, Some(Rejection::Forbidden { .. })) {
+        return Ok(false);
+    }
+
+    let mut approvers = Vec::new();
+    for member in cluster::members(state)? {
+        let Some(owner) = member.owner.as_deref() else { continue };
+        let person = Person { id: owner, node: member.id };
+        if party.includes(owner)
+            && tasks::refusal_of(state, task, person, Action::Accept)?.is_none()
+        {
+            approvers.push(owner.to_owned());
+        }
+    }
+    // The person may be an approver on another of their machines.
+    Ok(!approvers.is_empty() && approvers.iter().all(|it| it != own.id))
 }
