@@ -290,20 +290,20 @@ fn moved_on(status: &Status) -> impl Iterator<Item = &str> {
 
 /// Returns warnings about membership, the quorum, diverged state and old versions.
 fn warnings(status: &Status, view: &ClusterView) -> Vec<String> {
+    if !status.members.is_empty() && status.members.iter().all(|it| it.id != status.node) {
+        // The voters and their refusals are irrelevant to a removed node.
+        return vec![
+            "this machine was removed from the cluster. To rejoin, run `nexus invite` on another \
+             machine. Then run the printed command here, with --discard added"
+                .to_owned(),
+        ];
+    }
+
     let refused = if status.conflicts.is_empty() { status.refused.as_ref() } else { None };
     let mut warnings: Vec<String> = refused
         .map(|text| format!("another machine refuses this one: {text}"))
         .into_iter()
         .collect();
-    if !status.members.is_empty() && status.members.iter().all(|it| it.id != status.node) {
-        // The voters are irrelevant to a removed node.
-        warnings.push(
-            "this machine was removed from the cluster. To rejoin, run `nexus invite` on another \
-             machine. Then run the printed command here, with --discard added"
-                .to_owned(),
-        );
-        return warnings;
-    }
     warnings.extend(health::availability_warning(view));
     warnings.extend(single_copy_warning(view));
     warnings.extend(view.problems.iter().cloned());

@@ -250,7 +250,8 @@ pub fn other_warnings(view: &ClusterView) -> Vec<&str> {
     view.warnings.iter().filter(|it| Some(*it) != covered.as_ref()).map(String::as_str).collect()
 }
 
-fn is_removed(view: &ClusterView) -> bool {
+/// Returns whether this machine knows that it is no longer a member.
+pub fn is_removed(view: &ClusterView) -> bool {
     !view.members.is_empty() && view.members.iter().all(|member| member.name != view.node)
 }
 

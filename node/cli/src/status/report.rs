@@ -38,6 +38,10 @@ pub(super) struct Report {
 impl Report {
     /// Describes a cluster.
     pub(super) fn new(view: &ClusterView, verbose: bool) -> Self {
+        if health::is_removed(view) || view.seems_removed {
+            return Self::of_removed_machine(view, verbose);
+        }
+
         let (level, headline) = headline(view);
         let pauses = if verbose { view.pauses.as_slice() } else { &[] };
         let has_lag = view.members.iter().any(|member| member.lag > Some(0));
@@ -78,6 +82,23 @@ impl Report {
         }
     }
 
+    /// Describes a removal. The other machines refuse this one, so their health is unknown.
+    fn of_removed_machine(view: &ClusterView, verbose: bool) -> Self {
+        let (level, headline) = health::summary(view);
+        Self {
+            level,
+            headline,
+            details: verbose.then(|| details(view)),
+            header: Vec::new(),
+            rows: Vec::new(),
+            forecasts: Vec::new(),
+            pauses: Vec::new(),
+            outage: Vec::new(),
+            warnings: health::other_warnings(view).into_iter().map(local_times).collect(),
+            hint: None,
+        }
+    }
+
     /// Adds the problems of repositories. A cluster with a stuck one is not called healthy.
     pub(super) fn add_alerts(&mut self, alerts: &[RepositoryAlert]) {
         self.warnings.extend(alerts.iter().map(|it| format!("{}: {}", it.repository, it.text)));
@@ -100,8 +121,10 @@ impl Report {
         if let Some(details) = &self.details {
             out.line(details);
         }
-        out.line("");
-        out.table(&self.header, self.rows);
+        if !self.rows.is_empty() {
+            out.line("");
+            out.table(&self.header, self.rows);
+        }
         if !self.forecasts.is_empty() {
             out.line("");
         }
@@ -349,6 +372,22 @@ mod tests {
         insta::with_settings!({snapshot_path => "snapshots"}, {
             insta::assert_snapshot!("status", all.join("\n\n"));
         });
+    }
+
+    #[test]
+    fn removed_machine_says_nothing_about_the_other_machines() {
+        let advice = "to rejoin, run `nexus invite` on another machine";
+        let unlisted = cluster(&[("lap", Voter, Up), ("box", Voter, Down)]);
+        let mut refused = cluster(&[("desk", Voter, Up), ("lap", Voter, Down)]);
+        refused.seems_removed = true;
+
+        for mut view in [unlisted, refused] {
+            view.warnings.push(advice.to_owned());
+            let report = Report::new(&view, false);
+            assert!(report.headline.contains("removed from the cluster"), "{report:?}");
+            assert!(report.rows.is_empty() && report.forecasts.is_empty(), "{report:?}");
+            assert_eq!(report.warnings, [advice]);
+        }
     }
 
     #[test]
