@@ -32,7 +32,7 @@ pub use additions::{Additions, Readiness, SERVICE_LOGS, Service};
 pub use downloads::{Downloads, colleagues_folder};
 pub use hosts::{ALL_PUBLIC, NetworkLog, parse_host};
 pub(crate) use instance::{AgentSide, Instance, connect};
-pub use instance::{ServerPort, probe, probe_for_run, remove_folder};
+pub use instance::{ServerPort, prepare_launch, probe, probe_for_run, remove_folder};
 pub use layout::node_folders;
 use nexus_contract::repos::WorkerRules;
 use packages::Settings;

@@ -4,6 +4,7 @@ mod container;
 mod environment;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use schemars::JsonSchema;
@@ -389,6 +390,32 @@ pub struct Purged {
     pub offline: Vec<String>,
     /// The places that may still have the task's work.
     pub not_erased: Vec<String>,
+}
+
+/// A task's workspace on this machine, prepared for `nexus task open`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OpenedWorkspace {
+    /// The top of the work tree.
+    pub folder: PathBuf,
+    /// True if another person has given the task instructions.
+    pub is_for_other_person: bool,
+    /// True if its agent works in a container or in any kind of sandbox.
+    pub is_isolated: bool,
+    /// The way into its sandbox, if it has the sandbox of nexus.
+    pub sandbox: Option<SandboxLaunch>,
+}
+
+/// A sandbox that is prepared for one command, which the caller starts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SandboxLaunch {
+    /// The program that starts the sandbox. It needs no variables.
+    pub program: PathBuf,
+    /// Its arguments, to which the caller appends the command.
+    pub arguments: Vec<String>,
+    /// Its working directory, which the caller deletes afterwards.
+    pub folder: PathBuf,
 }
 
 /// The result of removing a repository from this machine.

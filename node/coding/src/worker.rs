@@ -27,6 +27,7 @@ mod handover;
 mod hardware;
 mod health;
 mod logins;
+mod opening;
 mod other_agents;
 mod pauses;
 mod peer_questions;
@@ -59,6 +60,7 @@ use nexus_domain::tasks::{self, Stage};
 use nexus_domain::{Event, RepoId, TaskId, limits};
 use nexus_node_core::Context;
 use nexus_rt::boxed;
+use opening::Opener;
 use pauses::Pauses;
 use progress::Progress;
 use runner::TaskRunner;
@@ -78,6 +80,8 @@ pub struct Worker {
     pub progress: Progress,
     /// The work that people start in the workspaces of tasks.
     pub follow_ups: Arc<FollowUps>,
+    /// Prepares workspaces for `nexus task open`.
+    pub opener: Opener,
     /// This machine's offers and its daily limit.
     pub settings: Arc<WorkerSettings>,
     assignments: Arc<Assignments>,
@@ -96,6 +100,7 @@ impl Worker {
         let checkpoints = Checkpoints::new(components, &assignments);
         let folders = Folders::new(components);
         let follow_ups = FollowUps::new(components, &folders);
+        let opener = Opener::new(components, &folders);
         let runner = TaskRunner::new(
             components,
             router,
@@ -108,6 +113,7 @@ impl Worker {
             context: context.clone(),
             runner,
             follow_ups,
+            opener,
             progress: Progress::new(components, &assignments),
             cleanup: Cleanup::new(components, &folders, &checkpoints),
             pauses: Pauses::new(context, &settings),

@@ -297,6 +297,7 @@ fn repo_routes() -> Routes<Arc<Shared>> {
         )
         .get(&format!("{PATH_TASKS}/{{id}}/preview"), previews::get, "Get the state of a preview")
         .delete(&format!("{PATH_TASKS}/{{id}}/preview"), previews::stop, "Stop a preview")
+        .post(&format!("{PATH_TASKS}/{{id}}/open"), previews::open_workspace, INTERNAL)
         .post(
             &format!("{PATH_TASKS}/{{id}}/revert"),
             task_undo::revert,

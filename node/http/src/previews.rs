@@ -1,11 +1,11 @@
-//! The routes that start, show and stop the preview of a task's result.
+//! The routes with which a person tries a task's result: in a preview, or in its workspace.
 
 use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
-use nexus_contract::repos::Preview;
+use nexus_contract::repos::{OpenedWorkspace, Preview};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::TaskId;
 use nexus_node_tools::work::tasks::parse_task_id;
@@ -39,6 +39,14 @@ pub(super) async fn stop(
 ) -> Result<Json<Preview>, ErrorResponse> {
     let id = task_id(id)?;
     Ok(Json(shared.node.agents.repos.previews.stop(id).ok_or_else(|| none_for(id))?))
+}
+
+/// `POST /api/tasks/{id}/open`.
+pub(super) async fn open_workspace(
+    State(shared): State<Arc<Shared>>,
+    id: Id,
+) -> Result<Json<Option<OpenedWorkspace>>, ErrorResponse> {
+    Ok(Json(shared.node.agents.worker.opener.open(task_id(id)?).await?))
 }
 
 fn task_id(id: Id) -> Result<TaskId, ErrorResponse> {

@@ -8,6 +8,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use nexus_contract::repos::SandboxLaunch;
 use nexus_git::preserve::is_folder;
 use nexus_rt::{platform, secrets};
 use nexus_vendors::driver::task_sandbox::{AGENT_FILES, KeptFolder, PROXY_SOCKET, WORKSPACE_LINK};
@@ -244,6 +245,21 @@ impl Drop for Instance {
             tracing::warn!(%error, "cannot delete {}", self.folder.display());
         }
     }
+}
+
+/// Prepares a sandbox for a command in `folder`. Another process starts it, on its own terminal.
+///
+/// # Errors
+/// If bubblewrap is missing, or the sandbox's files cannot be written.
+pub fn prepare_launch(sandbox: &Sandbox, folder: &Path) -> io::Result<SandboxLaunch> {
+    let mut instance = Instance::create(sandbox, None)?;
+    let command = instance.command("", &folder.canonicalize()?);
+    Ok(SandboxLaunch {
+        program: command.get_program().into(),
+        arguments: command.get_args().map(|word| word.to_string_lossy().into_owned()).collect(),
+        // The files must outlive the instance, which deletes its folder.
+        folder: std::mem::take(&mut instance.folder),
+    })
 }
 
 /// The way from the host to a server that a sandbox's command has started.

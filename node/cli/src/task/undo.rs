@@ -101,7 +101,7 @@ pub(super) async fn purge(
     Ok(Exit::Done)
 }
 
-async fn post<T: DeserializeOwned>(
+pub(super) async fn post<T: DeserializeOwned>(
     caller: &CallerArgs,
     id: &str,
     action: &str,
