@@ -31,6 +31,7 @@ use nexus_vendors::driver::ProjectInstructions;
 use nexus_vendors::driver::task_sandbox::ENV_MCP_TOKEN;
 
 use super::launcher::api_error;
+use crate::authors::Author;
 use crate::components::Components;
 use crate::sessions::ids::session_key;
 use crate::sessions::store::SessionStore;
@@ -65,6 +66,17 @@ struct TaskWorkspace {
     isolation: Isolation,
     /// The top folder.
     root: PathBuf,
+}
+
+impl TaskWorkspace {
+    /// Returns whether an agent works here with neither a container nor the sandbox of nexus.
+    fn is_on_host(&self, agent: AgentKind) -> bool {
+        match self.isolation {
+            Isolation::Host => true,
+            Isolation::Sandbox => !nexus_vendors::takes_sandbox(agent),
+            Isolation::Container { .. } => false,
+        }
+    }
 }
 
 /// The place of a run with a token, and its folder on the host.
@@ -134,6 +146,12 @@ impl RunIsolation {
             self.refuse_overlap(folder)?;
         }
         let workspace = self.find_workspace(folder);
+        // The session of another person's task still has their instructions when the owner prompts.
+        let is_taken_over = !audience.is_other_person
+            && !request.purpose.has_built_prompt()
+            && workspace.as_ref().is_some_and(|it| self.is_for_other_person(&it.root));
+        let is_other_person = audience.is_other_person || is_taken_over;
+        let audience = Audience { is_other_person, ..audience };
         let is_sandboxed = |it: &TaskWorkspace| {
             it.isolation == Isolation::Sandbox && nexus_vendors::takes_sandbox(request.agent)
         };
@@ -161,6 +179,9 @@ impl RunIsolation {
                     }
                     Err(_unavailable) => {}
                 }
+            }
+            if is_taken_over && workspace.as_ref().is_some_and(|it| it.is_on_host(request.agent)) {
+                return Err(other_persons_task_error());
             }
             return self.start_on_host(request, workspace, audience, start).await;
         };
@@ -317,6 +338,18 @@ impl RunIsolation {
         let Some(other) = other.map_err(errors::read_failed)? else { return Ok(()) };
         let text = format!("task {other} of the same schedule is in progress, so wait for it");
         Err(ApiError::new(ErrorCode::Conflict, text))
+    }
+
+    /// Returns whether another person has given instructions to the task of a workspace.
+    fn is_for_other_person(&self, root: &Path) -> bool {
+        let cluster = &self.context.cluster;
+        let task = conversations::folder_task(&root.to_string_lossy());
+        task.is_some_and(|id| Author::of_task(cluster, id, "").includes_other_person(cluster))
+    }
+
+    /// Returns whether a folder is in a workspace in which an agent works on the host.
+    pub(super) fn is_workspace_on_host(&self, folder: &Path, agent: AgentKind) -> bool {
+        self.find_workspace(folder).is_some_and(|it| it.is_on_host(agent))
     }
 
     fn is_read_only(&self, folder: &Path) -> bool {
@@ -516,6 +549,12 @@ async fn record_sessions(
 fn client_url(token: String) -> String {
     let socket = Some(Path::new(SOCKET_FOLDER).join(agent_tokens::SOCKET_NAME));
     ClientUrl { token, addresses: Vec::new(), authority: None, socket }.expose()
+}
+
+fn other_persons_task_error() -> ApiError {
+    let text = "this task has another person's instructions, and its agent has no sandbox here: \
+                request changes to the task instead";
+    ApiError::because(Reason::NotAllowed, text)
 }
 
 fn not_on_host_error() -> ApiError {

@@ -17,6 +17,7 @@ use nexus_domain::repos;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
+use nexus_vendors::driver::Driver;
 
 use super::isolation::{Audience, RunIsolation};
 use super::recorder::RunRecorder;
@@ -126,12 +127,18 @@ impl RunLauncher {
         let fork_of = if request.is_fork { session_id.clone() } else { None };
         let session_id = if request.is_fork { None } else { session_id };
         let added = self.models.added_for(agent, added, prior.as_ref().map(|it| &it.session))?;
+        // A task's session stays restricted, or it would load the hooks and MCP servers that its
+        // agent has written. An agent that cannot be restricted has had full access anyway.
+        let can_confine = nexus_vendors::driver_of(agent).is_some_and(Driver::can_confine);
+        let recorded = prior.as_ref().and_then(|origin| origin.folder.as_deref());
+        let task_folder =
+            recorded.filter(|it| can_confine && self.isolation.is_workspace_on_host(it, agent));
         let run_request = RunRequest {
             protected: self.protected_data(
                 requester,
                 permissions,
                 permission_mode,
-                workspace.as_deref(),
+                workspace.as_deref().map(Path::new).or(task_folder),
             )?,
             place: Place::default(),
             purpose: requester.purpose.clone(),
@@ -255,14 +262,14 @@ impl RunLauncher {
         requester: Requester<'_>,
         permissions: &Permissions,
         permission_mode: PermissionMode,
-        workspace: Option<&str>,
+        workspace: Option<&Path>,
     ) -> Result<Option<Protected>, ApiError> {
         let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let data = real(&self.context.data);
         let worktrees = real(&data.join(nexus_domain::tasks::WORKTREES));
         // A task that has moved here works in a folder outside the worktrees.
         let is_task = requester.purpose.has_built_prompt()
-            || workspace.is_some_and(|it| real(Path::new(it)).starts_with(&worktrees));
+            || workspace.is_some_and(|it| real(it).starts_with(&worktrees));
         let is_sender_trusted = !is_task && requester.is_person() && permissions.has(Access::Steer);
         let is_owner = is_sender_trusted
             && (requester.node == self.context.cluster.node()
