@@ -3,6 +3,7 @@
 mod clone_path;
 mod configure;
 mod memory;
+mod open;
 mod services;
 mod trial;
 mod watcher;
