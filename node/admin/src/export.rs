@@ -88,7 +88,8 @@ const README: &str = "\
 - `documents/`, `documents.json`, `strategy.md` — the documents of the whole cluster
 - `revisions/`, `revisions.json` — the earlier texts of the documents and the strategy
 - `tasks.md`, `tasks.json` — tasks; `board.json` — their history, with every submission and check
-- `decisions.json`, `principles.json`, `reminders.json`
+- `decisions.json`, `principles.json`
+- `reminders.json` — the pending reminders of you and your agents
 - `conversations.json`, `events.json` — the agents, and the event log
 
 All times are in UTC.

@@ -6,7 +6,8 @@ use std::time::Duration;
 use nexus_contract::ApiError;
 use nexus_domain::cluster::{self, keys};
 use nexus_domain::command::MailCommand;
-use nexus_domain::mail::resealing::{self, Conditions};
+use nexus_domain::mail::resealing::{self, Conditions, REMINDER_IDS};
+use nexus_domain::sealed::PublicKey;
 use nexus_domain::{Actor, Command};
 use nexus_raft::{Hint, Request, View};
 use nexus_rt::{CancellationToken, boxed};
@@ -22,8 +23,8 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Default)]
 struct Examined {
     conditions: Option<Conditions>,
-    /// The id of the last message of that part.
-    upto: u64,
+    /// The ids of the last message and the last reminder of that part.
+    upto: [u64; 2],
 }
 
 /// The outcome of one step.
@@ -76,12 +77,27 @@ async fn step(context: &Context, examined: &mut Examined) -> Result<Step, ApiErr
         return Ok(Step::Retry);
     }
     if examined.conditions.as_ref() != Some(&conditions) {
-        *examined = Examined { conditions: Some(conditions), upto: 0 };
+        *examined = Examined { conditions: Some(conditions), upto: [0, REMINDER_IDS] };
     }
 
-    let after = examined.upto;
+    let [message, reminder] = &mut examined.upto;
+    match seal_next(context, &owner, &key, message).await? {
+        Step::Idle => seal_next(context, &owner, &key, reminder).await,
+        step @ (Step::Continue | Step::Retry) => Ok(step),
+    }
+}
+
+/// Seals the next batch after the id `upto`, and advances that id.
+async fn seal_next(
+    context: &Context,
+    owner: &str,
+    key: &PublicKey,
+    upto: &mut u64,
+) -> Result<Step, ApiError> {
+    let cluster = &context.cluster;
+    let after = *upto;
     let next = || {
-        let batch = cluster.read_local(|view| resealing::next_batch(view, &owner, after));
+        let batch = cluster.read_local(|view| resealing::next_batch(view, owner, after));
         batch.map_err(errors::read_failed)
     };
     let mut batch = next()?;
@@ -95,7 +111,7 @@ async fn step(context: &Context, examined: &mut Examined) -> Result<Step, ApiErr
     let Some(last) = batch.last else { return Ok(Step::Idle) };
 
     let sealed = batch.messages.iter().filter_map(|(id, text, to)| {
-        context.keyring().seal(&key, to, text).map(|sealed| (*id, sealed))
+        context.keyring().seal(key, to, text).map(|sealed| (*id, sealed))
     });
     let messages: Vec<_> = sealed.collect();
     if !messages.is_empty() {
@@ -103,6 +119,6 @@ async fn step(context: &Context, examined: &mut Examined) -> Result<Step, ApiErr
         let written = cluster.propose(Request { actor: Actor::Node, id: None, command }).await;
         written.map_err(|error| errors::write_failed("send", error))?;
     }
-    examined.upto = last;
+    *upto = last;
     Ok(Step::Continue)
 }

@@ -1,4 +1,4 @@
-//! Removes plain direct messages and webhook URLs from this node's files, after they were sealed.
+//! Removes plain messages, reminders and webhook URLs from this node's files once they are sealed.
 //!
 //! RocksDB keeps a replaced row until a compaction, the newest snapshot links the old files, and
 //! the log keeps its entries for lagging members. Those members get a snapshot instead.
@@ -55,11 +55,11 @@ fn purged(core: &Core) -> u64 {
     core.log.purged().map_or(0, |id| id.index)
 }
 
-async fn scrub(core: &Core, until: u64, texts: nexus_domain::KeyRange) -> io::Result<()> {
+async fn scrub(core: &Core, until: u64, texts: [nexus_domain::KeyRange; 2]) -> io::Result<()> {
     let generation = core.state.current();
     let compact = move || {
         generation.flush().map_err(io::Error::other)?;
-        for keys in [texts, notifications::target_keys()] {
+        for keys in texts.into_iter().chain([notifications::target_keys()]) {
             generation.compact_range(Some(&keys.start), keys.end.as_ref());
         }
         Ok::<(), io::Error>(())

@@ -1,6 +1,6 @@
-//! Proves that a colleague is not you. Ann plants marked texts in her direct messages, sessions,
-//! home and webhooks. Bob, Cat, a temporary machine and one of Ann's own agent tokens then call
-//! every tool, route, page and command, under their own names and under hers.
+//! Proves that a colleague is not you. Ann plants marked texts in her direct messages, reminders,
+//! sessions, home and webhooks. Bob, Cat, a temporary machine and one of Ann's own agent tokens
+//! then call every tool, route, page and command, under their own names and under hers.
 //!
 //! No mark may reach an outsider, except that Bob may read what he and Ann wrote to each other.
 //! Nothing may be recorded under Ann's name, and her unread messages must stay unread.

@@ -147,7 +147,12 @@ async fn plain_messages_of_an_earlier_release_leave_the_files_and_stay_readable(
     // The last release without encryption.
     let fixture = Fixture::unpack("0.28.0", Kind::Single, &command::scratch()).with_test_timers();
     let [mut desk] = fixture.nodes(["desk"]);
-    let messages = ["Which port do we use?", "Unread, with", "May I delete the old branch?"];
+    let messages = [
+        "Which port do we use?",
+        "Unread, with",
+        "May I delete the old branch?",
+        "Renew the certificate.",
+    ];
     for part in ["log", "state"] {
         assert!(messages.iter().all(|text| has_text(&desk.data().join(part), text)), "{part}");
     }

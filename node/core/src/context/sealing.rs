@@ -1,5 +1,5 @@
-//! Seals direct messages on their way to the log. Every proposal of a caller passes here, so no
-//! entry has the plain text of one.
+//! Seals direct messages and reminders on their way to the log. Every proposal of a caller passes
+//! here, so no entry has the plain text of one.
 //!
 //! A box in the log cannot be taken back. So a text is sealed for a colleague only from a current
 //! view. In doubt it is sealed for its sender alone, and `resealing` passes it on once the log has
@@ -10,13 +10,14 @@ use std::time::Duration;
 
 use nexus_contract::{ApiError, CallerId as _, ErrorCode};
 use nexus_domain::cluster::keys::current_key;
+use nexus_domain::command::ReminderCommand;
 use nexus_domain::command::bus::{BusAction, BusCommand};
 use nexus_domain::command::mail::{Destination, MailCommand, SealedMail};
 use nexus_domain::mail::resealing::{BOX_OVERHEAD_BYTES, BOXES_BYTES_MAX};
 use nexus_domain::ownership::owner_of_caller;
 use nexus_domain::questions::has_question_mark;
 use nexus_domain::sealed::PublicKey;
-use nexus_domain::{Actor, Command, Fault, Rejection, mail, people, requests};
+use nexus_domain::{Actor, Command, Fault, Rejection, mail, people, reminders, requests};
 use nexus_node_format::to_u64;
 use nexus_raft::{Committed, ProposeError, View};
 use tokio::time::Instant;
@@ -33,7 +34,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// The age up to which the local state is current enough to tell the owner of an agent's id.
 const VIEW_AGE_MILLIS_MAX: u64 = 1_000;
 
-/// A direct message that is not sealed yet.
+/// A direct message or a reminder that is not sealed yet.
 pub(super) struct Plain<'a> {
     command: &'a Command,
     text: &'a str,
@@ -42,8 +43,19 @@ pub(super) struct Plain<'a> {
 }
 
 impl<'a> Plain<'a> {
-    /// Returns the direct message of a command, if it has one.
+    /// Returns the direct message or the reminder of a command, if it has one.
     pub(super) fn of(command: &'a Command) -> Option<Self> {
+        if let Command::Reminder(set)
+        | Command::Bus(BusCommand::Send { action: BusAction::Remind(set), .. }) = command
+            && let ReminderCommand::Set { to, text, at } = set
+        {
+            let to = Destination::Reminder { to: to.clone(), at: *at };
+            return Some(Self::notification(command, to, reminders::trim(text)));
+        }
+        if let Command::Bus(BusCommand::Send { action: BusAction::Answer(text), .. }) = command {
+            return Some(Self::notification(command, Destination::BusAnswer, text));
+        }
+
         let (Command::Mail(mail)
         | Command::Bus(BusCommand::Send { action: BusAction::Mail(mail), .. })) = command
         else {
@@ -80,6 +92,20 @@ impl<'a> Plain<'a> {
         };
         Some(Self { command, text, mail })
     }
+
+    /// Returns a text that arrives as a notification from nexus.
+    fn notification(command: &'a Command, to: Destination, text: &'a str) -> Self {
+        let mail = SealedMail {
+            to,
+            boxes: Vec::new(),
+            bytes: to_u64(text.len()),
+            expects_reply: false,
+            is_question: false,
+            wake: true,
+            notify_when_idle: false,
+        };
+        Self { command, text, mail }
+    }
 }
 
 /// The keys for one message.
@@ -99,7 +125,7 @@ impl Context {
         id: Option<String>,
         plain: Plain<'_>,
     ) -> Result<Result<Committed, ProposeError>, ApiError> {
-        if let Err(refusal) = mail::check_text(plain.text) {
+        if let Err(refusal) = mail::check_text(&plain.mail.to, plain.text) {
             return Ok(Err(ProposeError::Rejected(refusal)));
         }
         let Some(mut keys) = self.wait_for_keys(sender, &plain).await? else {
@@ -170,8 +196,10 @@ impl Context {
         match to {
             Destination::Peer(to) if people::is_person(to) => return true,
             Destination::Peer(to) if to.caller_kind().is_conversation() => {}
-            Destination::Answer(_) => {}
-            Destination::Peer(_) | Destination::Folder(_) => return false,
+            Destination::Answer(_) | Destination::BusAnswer => {}
+            Destination::Peer(_) | Destination::Folder(_) | Destination::Reminder { .. } => {
+                return false;
+            }
         }
         let as_of = self.cluster.read_stale(|_| Ok(())).ok().and_then(|fresh| fresh.stale?.as_of);
         as_of.is_some_and(|at| self.clock.wall_millis().abs_diff(at) <= VIEW_AGE_MILLIS_MAX)

@@ -38,20 +38,22 @@ pub(crate) async fn remind(context: &Context, call: &Call<'_>, input: RemindInpu
         .await
 }
 
-/// Returns the reminders that were set by or for `of`, or all if it is `None`.
+/// Returns the reminders that were set by or for `of`, or if it is `None`, by or for this
+/// machine's owner and their agents.
 ///
 /// # Errors
 /// If the local state cannot be read.
 pub fn list(state: &dyn Read, of: Option<&String>) -> Result<Vec<Reminder>, Fault> {
-    let all = reminders::list(state)?.into_iter();
-    let own = all.filter(|row| of.is_none_or(|id| row.by == *id || row.to == *id));
-    own.map(|row| {
-        Ok(Reminder {
-            id: row.id,
-            at: time::text(row.at),
-            to: participant(state, &row.to)?,
-            text: row.text,
-        })
-    })
-    .collect()
+    let mut own = Vec::new();
+    for row in reminders::list(state)? {
+        let is_own = match of {
+            Some(id) => row.by == *id || row.to == *id,
+            None => row.is_own(state)?,
+        };
+        if is_own {
+            let to = participant(state, &row.to)?;
+            own.push(Reminder { id: row.id, at: time::text(row.at), to, text: row.show(state)? });
+        }
+    }
+    Ok(own)
 }

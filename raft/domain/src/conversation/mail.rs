@@ -48,14 +48,16 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::{Epoch, NodeId, TaskId};
 
-use crate::conversation::chat::Cursor;
+use crate::conversation::chat::{CLUSTER, Cursor};
 pub use crate::conversation::mail::addressees::{addressees, check_text, sent_text};
 pub(crate) use crate::conversation::mail::answers::record_silence;
-pub(crate) use crate::conversation::mail::bodies::Text;
 pub use crate::conversation::mail::bodies::{
     LOCKED, LOST, all, is_locked, is_next_locked, is_own, takeable,
 };
-pub(crate) use crate::conversation::mail::commands::{forward_unread, inform, notify, run, tell};
+pub(crate) use crate::conversation::mail::bodies::{Text, is_own_text};
+pub(crate) use crate::conversation::mail::commands::{
+    forward_unread, inform, notify, notify_privately, run, tell,
+};
 pub use crate::conversation::mail::deletion::{abandoned_inboxes, deletions};
 pub(crate) use crate::conversation::mail::eviction::{evict, nearly_full};
 pub(crate) use crate::conversation::mail::forwarding::{forward_waiting, redirect_replies};
@@ -157,6 +159,11 @@ impl Envelope {
     #[must_use]
     pub fn is_short(&self) -> bool {
         self.bytes <= limits::questions::QUOTED_BYTES_MAX
+    }
+
+    /// Returns whether a plain text of this message has to be sealed.
+    pub(crate) fn is_private(&self) -> bool {
+        self.from != CLUSTER || matches!(self.subject, Some(Subject::Reminder(_)))
     }
 
     /// Returns whether the reader certainly has the message from an outbox.

@@ -1,5 +1,7 @@
 //! Reminders. The entry that deletes a reminder also delivers it to the inbox, so it arrives
 //! exactly once, regardless of leader changes and sleeping machines.
+//!
+//! The text is sealed like that of a direct message, and its box passes into the inbox unopened.
 
 use alloc::format;
 use alloc::string::String;
@@ -7,7 +9,9 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::conversation::mail::{self, Subject};
+use crate::conversation::conversations::CallerRow;
+use crate::conversation::mail::{self, Subject, Text, resealing};
+use crate::conversation::ownership::owner_of_caller;
 use crate::conversation::{conversations, people};
 use crate::kernel::alarms::{self, Alarm};
 use crate::kernel::context::{CommandError, Context};
@@ -20,10 +24,14 @@ use crate::protocol::event::Event;
 use crate::protocol::limits::team;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
+use crate::protocol::sealed::Sealed;
 use crate::protocol::texts;
 
 /// Reminders that are still to come, by number.
 pub(crate) const REMINDERS: Table<u64, Reminder> = Table::new(TableId::Reminders);
+
+/// The bytes of the longest text, in which each character has four.
+const TEXT_BYTES_MAX: usize = 4 * team::NOTE_CHARS_MAX;
 
 /// A pending reminder.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -37,12 +45,41 @@ pub struct Reminder {
     /// The recipient.
     #[n(2)]
     pub to: String,
-    /// The reminder's text.
+    /// The plain text; empty if it is sealed.
     #[n(3)]
-    pub text: String,
+    pub(crate) text: String,
     /// The due time, in milliseconds since 1970.
     #[n(4)]
     pub at: u64,
+    /// The sealed text.
+    #[n(5)]
+    pub(crate) sealed: Option<Sealed>,
+    /// The id of the newest message when it was set, which tells whether a takeover came later.
+    #[cbor(n(6), with = "crate::protocol::omitted", has_nil)]
+    pub(crate) last_message: u64,
+}
+
+impl Reminder {
+    pub(crate) fn body(&self) -> Text {
+        Text { text: self.text.clone(), sealed: self.sealed.clone() }
+    }
+
+    /// Returns the text, or the reason why this node cannot open it.
+    ///
+    /// # Errors
+    /// A fault if the state cannot be read.
+    pub fn show(&self, state: &dyn Read) -> Result<String, Fault> {
+        self.body().open_or_explain(state)
+    }
+
+    /// Like [`mail::is_own`], for a reminder.
+    ///
+    /// # Errors
+    /// A fault if the state cannot be read.
+    pub fn is_own(&self, state: &dyn Read) -> Result<bool, Fault> {
+        let sides = [owner_of_caller(state, &self.to)?, owner_of_caller(state, &self.by)?];
+        mail::is_own_text(state, self.sealed.as_ref(), sides)
+    }
 }
 
 /// Returns the reminders that are still to come, the next one first.
@@ -60,55 +97,88 @@ pub(crate) fn run(
     context: &mut Context<'_>,
     command: &ReminderCommand,
 ) -> Result<Reply, CommandError> {
-    let id = match command {
-        ReminderCommand::Set { to, text, at } => set(context, to.as_deref(), text, *at)?,
-        ReminderCommand::Cancel(id) => cancel(context, *id)?,
-    };
-    conversations::mark_active(context)?;
-    context.events.push(Event::Team);
-    Ok(Reply::Numbered { id })
+    match command {
+        ReminderCommand::Set { to, text, at } => {
+            let text = trim(text);
+            check_text(text)?;
+            set(context, to.as_deref(), Text { text: text.into(), sealed: None }, *at)
+        }
+        ReminderCommand::Cancel(id) => cancel(context, *id),
+    }
 }
 
-fn set(
+/// Removes the blanks around a reminder's text.
+#[must_use]
+pub fn trim(text: &str) -> &str {
+    text.trim_matches(texts::is_blank)
+}
+
+/// Checks the length of a trimmed text.
+pub(crate) fn check_text(text: &str) -> Result<(), Rejection> {
+    if text.is_empty() {
+        return Err(Rejection::invalid("text", "is blank; give the text of the reminder"));
+    }
+    texts::check_length("text", text, team::NOTE_CHARS_MAX)
+}
+
+/// Returns the recipient of a reminder that `by` sets.
+pub(crate) fn find_recipient(
+    state: &dyn Read,
+    by: &str,
+    to: Option<&str>,
+) -> Result<CallerRow, CommandError> {
+    let to = match to {
+        Some(name) => people::resolve(state, EntityKind::Conversation, name)?,
+        None => by.into(),
+    };
+    let rule = "is missing, and a caller without a session has no inbox; name an agent or person";
+    let found = conversations::caller_row(state, &to)?.filter(CallerRow::is_peer);
+    Ok(found.ok_or_else(|| Rejection::invalid("to", rule))?)
+}
+
+/// Schedules a reminder. The node that sealed a text has counted its characters.
+pub(crate) fn set(
     context: &mut Context<'_>,
     to: Option<&str>,
-    text: &str,
+    Text { text, sealed }: Text,
     when: TimeSpec,
-) -> Result<u64, CommandError> {
+) -> Result<Reply, CommandError> {
     let by = context.caller()?.id.clone();
-    let text = text.trim_matches(texts::is_blank);
-    if text.is_empty() {
-        return Err(Rejection::invalid("text", "is blank; give the text of the reminder").into());
+    if sealed.as_ref().is_some_and(|it| it.text_bytes() > TEXT_BYTES_MAX) {
+        return Err(Rejection::invalid("bytes", "must be the length of the sealed text").into());
     }
-    texts::check_length("text", text, team::NOTE_CHARS_MAX)?;
     let at = alarms::resolve_time(context.now, when)?;
-    let to = to.map_or(Ok(by.clone()), |name| {
-        people::resolve(context.state, EntityKind::Conversation, name)
-    })?;
-    if !conversations::is_peer(context.state, &to)? {
-        let rule =
-            "is missing, and a caller without a session has no inbox; name an agent or person";
-        return Err(Rejection::invalid("to", rule).into());
-    }
+    let to = find_recipient(context.state, &by, to)?.id;
     let all = list(context.state)?;
     let own = all.iter().filter(|reminder| reminder.by == by).count();
     if all.len() >= team::REMINDERS_MAX || own >= team::OWN_REMINDERS_MAX {
         let what = "reminders: the limit is 100 per caller and 1,000 in total; cancel some";
         return Err(Rejection::full(what).into());
     }
+
     let id = tally::count(context.state, "reminders_set")?;
-    REMINDERS.put(context.state, id, &Reminder { id, by, to, text: text.into(), at })?;
+    let last_message = mail::last_id(context.state)?;
+    let reminder = Reminder { id, by, to, text, at, sealed, last_message };
+    REMINDERS.put(context.state, id, &reminder)?;
+    resealing::add_reminder(context.state, &reminder)?;
     alarms::set(context, Alarm::Reminder, id, None, Some(at))?;
-    Ok(id)
+    confirm(context, id)
 }
 
-fn cancel(context: &mut Context<'_>, id: u64) -> Result<u64, CommandError> {
+fn cancel(context: &mut Context<'_>, id: u64) -> Result<Reply, CommandError> {
     let caller = &context.caller()?.id;
     let own = REMINDERS.get(context.state, id)?.filter(|it| it.by == *caller || it.to == *caller);
     let reminder = own.ok_or_else(|| Rejection::not_found(EntityKind::Reminder, id))?;
     REMINDERS.delete(context.state, id)?;
+    resealing::remove_reminder(context.state, id)?;
     alarms::set(context, Alarm::Reminder, id, Some(reminder.at), None)?;
-    Ok(id)
+    confirm(context, id)
+}
+
+fn confirm(context: &mut Context<'_>, id: u64) -> Result<Reply, CommandError> {
+    conversations::mark_active(context)?;
+    context.events.push(Event::Team);
+    Ok(Reply::Numbered { id })
 }
 
 /// Returns whether a conversation has pending reminders, and so has to be kept.
@@ -118,13 +188,22 @@ pub(crate) fn are_for(all: &[Reminder], id: &str) -> bool {
 
 /// Delivers a reminder that is due.
 pub(crate) fn deliver(context: &mut Context<'_>, id: u64) -> Result<(), Fault> {
-    let Reminder { by, to, text, .. } = REMINDERS.require(context.state, id)?;
+    let Reminder { by, to, text, sealed, last_message, .. } =
+        REMINDERS.require(context.state, id)?;
     REMINDERS.delete(context.state, id)?;
+    resealing::remove_reminder(context.state, id)?;
     context.events.push(Event::Team);
+
+    // A person who has taken over the recipient's name gets no earlier reminder.
+    let reader = owner_of_caller(context.state, &to)?;
+    if resealing::predates_takeover(context.state, last_message, reader.as_deref())? {
+        return Ok(());
+    }
+
     let text = if by == to {
         format!("Reminder: {text}")
     } else {
         format!("Reminder from {}: {text}", people::name_of(context.state, &by)?)
     };
-    mail::notify(context, &to, &Subject::Reminder(id), &text, true)
+    mail::notify_privately(context, &to, &Subject::Reminder(id), &Text { text, sealed })
 }

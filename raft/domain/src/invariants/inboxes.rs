@@ -8,8 +8,9 @@ use alloc::vec::Vec;
 use super::{count, is_due, rows, timers};
 use crate::cluster::liveness;
 use crate::cluster::tables::{MEMBERS, NODES};
-use crate::conversation::conversations;
+use crate::conversation::chat::CLUSTER;
 use crate::conversation::conversations::tables::{TURNS, WATCHES};
+use crate::conversation::mail::resealing::REMINDER_IDS;
 use crate::conversation::mail::tables::{
     ENVELOPES, EVICTABLE, INBOXES, MAIL_IDS, MAIL_TOTALS, NEARLY_FULL, RECENT_THREADS, SENT, TEXTS,
     THREAD_MESSAGES, THREAD_NAMES, THREADS, UNREAD, UNREAD_BY_NUMBER, UNREAD_BY_THREAD, UNSEALED,
@@ -17,6 +18,7 @@ use crate::conversation::mail::tables::{
 use crate::conversation::mail::{Inbox, eviction, expected_unread_entry, threads};
 use crate::conversation::notices::{NOTICE_WINDOWS, NOTICES};
 use crate::conversation::people::is_person;
+use crate::conversation::{conversations, reminders};
 use crate::kernel::clock;
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Overlay, Read};
@@ -123,12 +125,12 @@ fn messages(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 
         let text = TEXTS.get(state, (&owner, number))?;
         let length = text.as_ref().map_or(0, |it| match it.sealed {
-            Some(_) if it.text.is_empty() => envelope.bytes,
+            Some(_) if it.text.is_empty() || envelope.from == CLUSTER => envelope.bytes,
             Some(_) | None => u64::try_from(it.text.len()).unwrap_or(u64::MAX),
         });
         let is_listed = UNSEALED.has(state, envelope.id)?;
         let is_plain = text.as_ref().is_some_and(|it| it.sealed.is_none());
-        if is_plain && is_listed != (envelope.from != crate::conversation::chat::CLUSTER) {
+        if is_plain && is_listed != envelope.is_private() {
             found.push(format!("message {number} of {owner}: is wrong in the index of unsealed"));
         }
         unsealed = unsealed.saturating_add(u64::from(is_listed && text.is_some()));
@@ -153,6 +155,14 @@ fn messages(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         }
         let is_unseen = !is_to_person && number > inbox.cursor.seen;
         sum.unread = sum.unread.saturating_add(u64::from(is_unread || is_unseen));
+    }
+
+    for reminder in reminders::list(state)? {
+        let is_listed = UNSEALED.has(state, REMINDER_IDS.saturating_add(reminder.id))?;
+        if reminder.sealed.is_none() && !is_listed {
+            found.push(format!("reminder {}: is missing in the index of unsealed", reminder.id));
+        }
+        unsealed = unsealed.saturating_add(u64::from(is_listed));
     }
 
     for row in rows!(INBOXES, state) {

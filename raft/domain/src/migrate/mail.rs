@@ -3,7 +3,6 @@
 use minicbor::Decode;
 
 use super::Pass;
-use crate::conversation::chat::CLUSTER;
 use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::mail::resealing::{self, Unsealed};
 use crate::conversation::mail::tables::{
@@ -11,6 +10,7 @@ use crate::conversation::mail::tables::{
 };
 use crate::conversation::mail::{Inbox, Location, Text, eviction, threads, unread_by_people};
 use crate::conversation::people;
+use crate::conversation::reminders::{REMINDERS, Reminder};
 use crate::kernel::codec::decode_value;
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Fault, Store};
@@ -27,11 +27,12 @@ struct Expiry {
     due: Option<u64>,
 }
 
-pub(super) fn passes() -> [Pass; 3] {
+pub(super) fn passes() -> [Pass; 4] {
     [
         Pass { range: INBOXES.all(), migrate: end_expiry },
         Pass { range: MAIL_IDS.all(), migrate: index_message },
         Pass { range: TEXTS.all(), migrate: index_plain_text },
+        Pass { range: REMINDERS.all(), migrate: index_plain_reminder },
     ]
 }
 
@@ -75,10 +76,19 @@ fn index_plain_text(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(
     let text: Text = decode_value(key, value)?;
     let (owner, number) = TEXTS.parse(key)?;
     let envelope = ENVELOPES.require(store, (&owner, number))?;
-    if text.sealed.is_some() || envelope.from == CLUSTER {
+    if text.sealed.is_some() || !envelope.is_private() {
         return Ok(());
     }
     let mut totals = MAIL_TOTALS.require(store, ())?;
     resealing::add(store, envelope.id, &Unsealed::default(), &mut totals)?;
     MAIL_TOTALS.put(store, (), &totals)
+}
+
+/// Like [`index_plain_text`], for a pending reminder.
+fn index_plain_reminder(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let reminder: Reminder = decode_value(key, value)?;
+    if reminder.sealed.is_some() {
+        return Ok(());
+    }
+    resealing::add_reminder(store, &reminder)
 }

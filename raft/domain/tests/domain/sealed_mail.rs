@@ -1,24 +1,28 @@
 //! Sealed direct messages: who may take them, and who seals them again.
 
 use nexus_domain::command::agents::{Grantee, Level};
+use nexus_domain::command::board::TimeSpec;
 use nexus_domain::command::keys::{KeyCopy, KeyUpdate};
+use nexus_domain::command::mail::{Destination, SealedMail};
 use nexus_domain::command::repos::{Approver, RepoSettings};
-use nexus_domain::command::{AgentCommand, ClusterCommand, Command, MailCommand};
+use nexus_domain::command::{AgentCommand, ClusterCommand, Command, MailCommand, ReminderCommand};
 use nexus_domain::limits::keys::COPY_BYTES;
-use nexus_domain::mail::resealing;
+use nexus_domain::mail::resealing::{self, REMINDER_IDS};
 use nexus_domain::sealed::{OVERHEAD_BYTES, PublicKey, Sealed};
 use nexus_domain::{
-    Direction, Fault, KeyRange, Read, Reply, Rows, agents, invariants, mail, repos,
+    Direction, Fault, KeyRange, Read, Reply, Rows, agents, invariants, mail, reminders, repos,
 };
 
 use crate::colleagues::was_told;
 use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners, Sender, WORKER, configure};
 use crate::logs::ownership;
 use crate::logs::peers::{PEER, reseal, sealed, sealed_message, send, start};
+use crate::logs::plans::fire_timers;
 
 const ANNAS_KEY: PublicKey = PublicKey([1; 32]);
 const BENS_KEY: PublicKey = PublicKey([2; 32]);
 const CARLS_KEY: PublicKey = PublicKey([3; 32]);
+const IN_A_MINUTE: TimeSpec = TimeSpec { millis: 60_000, is_from_now: true };
 
 /// The state as a node with one secret key reads it.
 struct WithKey<'a>(&'a Owners, PublicKey);
@@ -139,6 +143,92 @@ fn taken_over_name_gets_no_earlier_message_and_is_announced() {
     let text = |key| mail::message(&WithKey(&owners, key), PEER.1, id).unwrap().unwrap().text;
     assert_eq!(text(ANNAS_KEY), "Which fee?");
     assert_ne!(text(CARLS_KEY), "Which fee?");
+    assert_all_sealed(&owners);
+}
+
+/// Sets a reminder for [`PEER`] that only Anna can open.
+fn remind_with_annas_key(owners: &mut Owners) {
+    let mail = SealedMail {
+        to: Destination::Reminder { to: Some(PEER.1.into()), at: IN_A_MINUTE },
+        boxes: vec![sealed("tea", [ANNAS_KEY; 2])],
+        bytes: 3,
+        expects_reply: false,
+        is_question: false,
+        wake: true,
+        notify_when_idle: false,
+    };
+    owners.run(ANNA, Command::Mail(MailCommand::SendSealed(mail)));
+}
+
+/// Lets the reminder fire, and returns the id of the newest message.
+fn fire_reminder(owners: &mut Owners) -> u64 {
+    owners.skip(IN_A_MINUTE.millis);
+    owners.register(ANNA);
+    fire_timers(owners);
+    assert_eq!(reminders::list(&owners.store).unwrap(), []);
+    mail::last_id(&owners.store).unwrap()
+}
+
+#[test]
+fn plain_reminder_is_sealed_while_pending_and_arrives_sealed() {
+    let mut owners = start();
+    publish(&mut owners, ALPHA, ANNAS_KEY);
+    publish(&mut owners, BETA, BENS_KEY);
+    let set = ReminderCommand::Set { to: Some(PEER.1.into()), text: "tea".into(), at: IN_A_MINUTE };
+    owners.run(WORKER, Command::Reminder(set));
+
+    let batch = resealing::next_batch(&WithKey(&owners, ANNAS_KEY), ANNA.1, REMINDER_IDS).unwrap();
+    assert_eq!(batch.messages, [(REMINDER_IDS + 1, "tea".into(), BENS_KEY)]);
+    owners.run(ALPHA, reseal(REMINDER_IDS + 1, sealed("tea", [ANNAS_KEY, BENS_KEY])));
+    assert_all_sealed(&owners);
+
+    let pending = reminders::list(&owners.store).unwrap().remove(0);
+    let shown = |key| pending.show(&WithKey(&owners, key)).unwrap();
+    assert_eq!([ANNAS_KEY, BENS_KEY, CARLS_KEY].map(shown), ["tea", "tea", mail::LOCKED]);
+    assert!(!pending.is_own(&WithKey(&owners, CARLS_KEY)).unwrap());
+
+    let id = fire_reminder(&mut owners);
+    let text = |key| mail::message(&WithKey(&owners, key), PEER.1, id).unwrap().unwrap().text;
+    assert!(text(BENS_KEY).starts_with("Reminder from ") && text(BENS_KEY).ends_with(": tea"));
+    assert_eq!(text(CARLS_KEY), mail::LOCKED);
+    assert_all_sealed(&owners);
+}
+
+#[test]
+fn due_reminder_waits_until_it_is_sealed_for_its_reader() {
+    let mut owners = start();
+    publish(&mut owners, ALPHA, ANNAS_KEY);
+    remind_with_annas_key(&mut owners);
+    let id = fire_reminder(&mut owners);
+    publish(&mut owners, BETA, BENS_KEY);
+    assert_eq!(take(&mut owners, PEER), 0);
+
+    let (text, key) = work(&owners, ANNA.1, ANNAS_KEY).remove(0);
+    assert!(text.starts_with("Reminder from ") && text.ends_with(": tea"), "{text}");
+    owners.run(ALPHA, reseal(id, sealed(&text, [ANNAS_KEY, key])));
+    let message = mail::message(&WithKey(&owners, BENS_KEY), PEER.1, id).unwrap().unwrap();
+    assert_eq!(message.text, text);
+    assert_eq!(take(&mut owners, PEER), 1);
+    assert_all_sealed(&owners);
+}
+
+#[test]
+fn taken_over_name_gets_no_earlier_reminder() {
+    let mut owners = start();
+    publish(&mut owners, ALPHA, ANNAS_KEY);
+    remind_with_annas_key(&mut owners);
+
+    owners.run(ALPHA, Command::Cluster(ClusterCommand::RemoveLost { node: BETA.0 }));
+    let gamma = ownership::join(&mut owners, "gamma");
+    owners.run(gamma, ownership::claim("person:carl"));
+    owners.run(gamma, ownership::set_owner(gamma, BEN.1));
+    owners.run(ALPHA, ownership::set_owner(gamma, BEN.1));
+    publish(&mut owners, gamma, CARLS_KEY);
+
+    let batch = resealing::next_batch(&WithKey(&owners, ANNAS_KEY), ANNA.1, REMINDER_IDS).unwrap();
+    assert_eq!(batch.messages, [(REMINDER_IDS + 1, "tea".into(), ANNAS_KEY)]);
+    fire_reminder(&mut owners);
+    assert_eq!(mail::unread(&owners.store, PEER.1).unwrap(), 0);
     assert_all_sealed(&owners);
 }
 

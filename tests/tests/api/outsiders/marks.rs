@@ -47,6 +47,8 @@ pub(super) enum Mark {
     MessageBetweenAgents,
     MessageToBob,
     MessageFromBob,
+    PendingReminder,
+    DeliveredReminder,
     Session,
     Home,
     Webhook,
@@ -55,12 +57,14 @@ pub(super) enum Mark {
 }
 
 impl Mark {
-    pub(super) const ALL: [Self; 9] = [
+    pub(super) const ALL: [Self; 11] = [
         Self::MessageToAgent,
         Self::MessageFromAgent,
         Self::MessageBetweenAgents,
         Self::MessageToBob,
         Self::MessageFromBob,
+        Self::PendingReminder,
+        Self::DeliveredReminder,
         Self::Session,
         Self::Home,
         Self::Webhook,

@@ -67,6 +67,7 @@ impl<'a> Victim<'a> {
 
         mail::register(&machine.node, &codex(THREAD), "scribe").await;
         mail::register(&machine.node, &codex("ann-other"), "clerk").await;
+        Box::pin(set_reminders(machine)).await;
         let post = json!({"meetingId": "global", "message": marked(Mark::Public)});
         call(&machine.node, &person(), "send_message", post).await;
 
@@ -191,7 +192,8 @@ impl<'a> Victim<'a> {
 
         let export = self.export().await;
         let exported = marks::find_in_files(export.path());
-        for mark in with_agent.into_iter().chain(with_bob).chain([Mark::MessageBetweenAgents]) {
+        let others = [Mark::MessageBetweenAgents, Mark::PendingReminder, Mark::DeliveredReminder];
+        for mark in with_agent.into_iter().chain(with_bob).chain(others) {
             if exported.iter().all(|(found, _)| *found != mark) {
                 unseen.push(format!("ann misses {mark:?} in her export"));
             }
@@ -289,6 +291,19 @@ impl Snapshot {
         changes.extend(self.state.difference(&before.state).map(|it| format!("ann got: {it}")));
         changes
     }
+}
+
+/// Plants the marks in two reminders of an agent to itself, and waits until one has arrived.
+async fn set_reminders(ann: &Machine) {
+    let agent = codex("ann-other");
+    for (at, mark) in [("20h", Mark::PendingReminder), ("in 2 seconds", Mark::DeliveredReminder)] {
+        call(&ann.node, &agent, "remind", json!({"at": at, "text": marked(mark)})).await;
+    }
+    wait::until("the delivery of a reminder", TIMEOUT, async || {
+        let pending = call(&ann.node, &agent, "remind", json!({})).await["reminders"].take();
+        if pending.as_array().unwrap().len() == 1 { Ok(()) } else { Err(pending) }
+    })
+    .await;
 }
 
 /// Submits a commit of Ann's clone as the result of a new task, and returns the task's id.

@@ -9,7 +9,7 @@ use super::commands::{find_asker, find_recipient};
 use super::{bodies, broadcasts, envelope};
 use crate::conversation::mail::tables;
 use crate::conversation::ownership::owner_of_row;
-use crate::conversation::people;
+use crate::conversation::{people, reminders};
 use crate::kernel::context::CommandError;
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::protocol::command::mail::Destination;
@@ -17,11 +17,14 @@ use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::protocol::{limits, texts};
 
-/// Checks the length of a message, which `apply` cannot do once it is sealed.
+/// Checks the length of a message or a reminder, which `apply` cannot do once it is sealed.
 ///
 /// # Errors
 /// The refusal of a text that is empty or too long.
-pub fn check_text(text: &str) -> Result<(), Rejection> {
+pub fn check_text(to: &Destination, text: &str) -> Result<(), Rejection> {
+    if matches!(to, Destination::Reminder { .. }) {
+        return reminders::check_text(text);
+    }
     texts::check_message(text)
 }
 
@@ -43,6 +46,10 @@ pub fn addressees(
         Destination::Peer(to) => find_recipient(state, to).map(|row| vec![row]),
         Destination::Answer(id) => find_asker(state, sender, *id).map(|(row, _)| vec![row]),
         Destination::Folder(folder) => broadcasts::recipients(state, sender, folder, bytes),
+        Destination::Reminder { to, .. } => {
+            reminders::find_recipient(state, sender, to.as_deref()).map(|row| vec![row])
+        }
+        Destination::BusAnswer => Ok(Vec::new()),
     };
     let recipients = match recipients {
         Ok(recipients) => recipients,
@@ -63,6 +70,9 @@ pub fn addressees(
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn sent_text(state: &dyn Read, sender: &str, reply: &Reply) -> Result<Option<String>, Fault> {
+    if let Reply::Numbered { id } = reply {
+        return Ok(reminders::REMINDERS.get(state, *id)?.and_then(|it| it.body().open(state)));
+    }
     let id = if let Reply::Sent { id, .. } = reply {
         Some(*id)
     } else if let Reply::Broadcast { id, .. } = reply {

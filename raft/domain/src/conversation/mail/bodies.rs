@@ -1,8 +1,8 @@
 //! The stored texts of messages, and their opening for readers.
 //!
 //! A message between peers is sealed for the owners of its two sides. Notifications from nexus are
-//! plain, because they only repeat shared data. Only a node's view opens a text, so `apply` must
-//! not use these queries.
+//! plain, because they only repeat shared data; reminders are the exception. Only a node's view
+//! opens a text, so `apply` must not use these queries.
 
 use alloc::format;
 use alloc::string::String;
@@ -32,7 +32,7 @@ pub const LOST: &str = "This message is encrypted with a key that no machine of 
 /// A message's text.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Text {
-    /// The plain text; empty if it is sealed.
+    /// The plain text. Before a sealed one, it is empty or the heading of a reminder.
     #[n(0)]
     pub(crate) text: String,
     /// The sealed text.
@@ -44,16 +44,21 @@ impl Text {
     /// Returns the plain text; `None` if this node cannot open it.
     pub(super) fn open(self, state: &dyn Read) -> Option<String> {
         match &self.sealed {
-            Some(sealed) => state.unseal(sealed),
+            Some(sealed) => state.unseal(sealed).map(|rest| format!("{}{rest}", self.text)),
             None => Some(self.text),
         }
     }
 
     /// Returns the text for a reader, or the reason why this node cannot open it.
     pub(super) fn show(self, state: &dyn Read, envelope: &Envelope) -> Result<String, Fault> {
-        let Some(sealed) = &self.sealed else { return with_quote(state, envelope, self.text) };
+        with_quote(state, envelope, self.open_or_explain(state)?)
+    }
+
+    /// Like [`Self::show`], for a text without an envelope.
+    pub(crate) fn open_or_explain(self, state: &dyn Read) -> Result<String, Fault> {
+        let Some(sealed) = &self.sealed else { return Ok(self.text) };
         match state.unseal(sealed) {
-            Some(text) => Ok(text),
+            Some(rest) => Ok(format!("{}{rest}", self.text)),
             None => Ok(if is_lost(state, sealed)? { LOST } else { LOCKED }.into()),
         }
     }
@@ -175,14 +180,22 @@ pub fn all(
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn is_own(state: &dyn Read, recipient: &str, envelope: &Envelope) -> Result<bool, Fault> {
-    if let Some(sealed) = by_id(state, envelope.id)?.and_then(|text| text.sealed) {
+    let sealed = by_id(state, envelope.id)?.and_then(|text| text.sealed);
+    let sides = [owner_of_caller(state, recipient)?, sender_owner(state, envelope)?];
+    is_own_text(state, sealed.as_ref(), sides)
+}
+
+/// Like [`is_own`], given the box of a text and the owners of its two sides.
+pub(crate) fn is_own_text(
+    state: &dyn Read,
+    sealed: Option<&Sealed>,
+    sides: [Option<String>; 2],
+) -> Result<bool, Fault> {
+    if let Some(sealed) = sealed {
         return Ok(state.has_secret(&sealed.from) || state.has_secret(&sealed.to));
     }
 
-    let mut owners = Vec::from_iter(owner_of_caller(state, recipient)?);
-    if envelope.from != CLUSTER {
-        owners.extend(sender_owner(state, envelope)?);
-    }
+    let owners: Vec<String> = sides.into_iter().flatten().collect();
     for owner in &owners {
         if keys::current_key(state, owner)?.is_some_and(|key| state.has_secret(&key)) {
             return Ok(true);
@@ -194,6 +207,10 @@ pub fn is_own(state: &dyn Read, recipient: &str, envelope: &Envelope) -> Result<
 
 /// Returns the owner of a message's sender, which may have been removed.
 pub(super) fn sender_owner(state: &dyn Read, envelope: &Envelope) -> Result<Option<String>, Fault> {
+    // The node of a notification is only the one that proposed its entry.
+    if envelope.from == CLUSTER {
+        return Ok(None);
+    }
     match owner_of_caller(state, &envelope.from)? {
         // The node of a copy is that of the successor.
         None if envelope.copy_of.is_none() => cluster::owner_of(state, envelope.node),

@@ -2,6 +2,7 @@
 
 use alloc::borrow::ToOwned;
 use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use nexus_ids::CallerId as _;
@@ -19,7 +20,7 @@ use crate::conversation::mail::tables;
 use crate::conversation::ownership::owner_of_row;
 use crate::conversation::questions::{self, QUESTIONS};
 use crate::conversation::wording::Refusal;
-use crate::conversation::{chat, people};
+use crate::conversation::{chat, people, reminders};
 use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::wording::Text as _;
@@ -32,7 +33,12 @@ use crate::protocol::sealed::Sealed;
 use crate::protocol::{limits, texts};
 
 pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Reply, CommandError> {
-    if context.caller.is_some_and(|caller| !caller.is_peer()) {
+    // A caller without an inbox may remind others.
+    let is_reminder = matches!(
+        command,
+        MailCommand::SendSealed(SealedMail { to: Destination::Reminder { .. }, .. })
+    );
+    if !is_reminder && context.caller.is_some_and(|caller| !caller.is_peer()) {
         return Err(Rejection::forbidden(Refusal::NoInbox.render()).into());
     }
     match command {
@@ -80,12 +86,20 @@ fn send_sealed(context: &mut Context<'_>, mail: &SealedMail) -> Result<Reply, Co
         Destination::Peer(to) => send(context, to, mail.notify_when_idle, &outgoing),
         Destination::Answer(message) => reply(context, *message, &outgoing),
         Destination::Folder(folder) => broadcast(context, folder, &outgoing),
+        Destination::Reminder { to, at } => {
+            reminders::set(context, to.as_deref(), outgoing.only_box()?, *at)
+        }
+        Destination::BusAnswer => {
+            let caller = &context.caller()?.id;
+            notify_privately(context, caller, &Subject::Envelope, &outgoing.only_box()?)?;
+            Ok(Reply::Done)
+        }
     }
 }
 
 /// A message to be sent.
 pub(super) struct Outgoing<'a> {
-    /// The plain text; empty if it is sealed.
+    /// The plain text, as in [`Text`].
     pub(super) text: &'a str,
     /// The sealed text, for one or more people.
     pub(super) boxes: &'a [Sealed],
@@ -137,6 +151,12 @@ impl<'a> Outgoing<'a> {
             return Ok(());
         }
         Err(Rejection::invalid("bytes", "must be the length of the sealed text"))
+    }
+
+    /// Returns the row of a sealed text that has one recipient.
+    fn only_box(&self) -> Result<Text, Rejection> {
+        self.check()?;
+        Ok(Text { text: String::new(), sealed: self.boxes.first().cloned() })
     }
 
     /// Returns the row of the text for a recipient, and whether the recipient's owner has a box.
@@ -233,6 +253,18 @@ pub(crate) fn notify(
     send_from_cluster(context, to, Some(subject), text, wake)
 }
 
+/// Like [`notify`], for a text that may be sealed. It wakes its reader.
+pub(crate) fn notify_privately(
+    context: &mut Context<'_>,
+    to: &str,
+    subject: &Subject,
+    text: &Text,
+) -> Result<(), Fault> {
+    let bytes = text.text.len().saturating_add(text.sealed.as_ref().map_or(0, Sealed::text_bytes));
+    let copy = Outgoing::copy(text, u64::try_from(bytes).unwrap_or(u64::MAX));
+    deliver_from_cluster(context, to, &Outgoing { subject: Some(subject), wake: true, ..copy })
+}
+
 /// Like [`notify`], for a message that has no subject and wakes no agent.
 pub(crate) fn inform(context: &mut Context<'_>, to: &str, text: &str) -> Result<(), Fault> {
     send_from_cluster(context, to, None, text, false)
@@ -255,12 +287,19 @@ fn send_from_cluster(
     text: &str,
     wake: bool,
 ) -> Result<(), Fault> {
+    let text = texts::shorten(text, limits::TEXT_CHARS_MAX, "");
+    deliver_from_cluster(context, to, &Outgoing { subject, ..Outgoing::new(&text, false, wake) })
+}
+
+fn deliver_from_cluster(
+    context: &mut Context<'_>,
+    to: &str,
+    outgoing: &Outgoing<'_>,
+) -> Result<(), Fault> {
     let found = conversations::caller_row(context.state, to)?;
     let Some(recipient) = found.filter(CallerRow::is_peer) else { return Ok(()) };
     let recipient = people::follow_alias(context.state, recipient)?;
-    let text = texts::shorten(text, limits::TEXT_CHARS_MAX, "");
-    let outgoing = Outgoing { subject, ..Outgoing::new(&text, false, wake) };
-    deliver_unless_full(context, (chat::CLUSTER, chat::CLUSTER), &recipient, &outgoing).map(drop)
+    deliver_unless_full(context, (chat::CLUSTER, chat::CLUSTER), &recipient, outgoing).map(drop)
 }
 
 /// Copies the oldest unread messages of a second name to its person, and says where the rest are.
@@ -280,7 +319,9 @@ pub(crate) fn forward_unread(
     for ((_, number), text) in unread {
         let envelope = tables::ENVELOPES.require(context.state, (&alias.id, number))?;
         let from = (envelope.from.as_str(), envelope.from_name.as_str());
-        let copy = Outgoing::copy(&text, envelope.bytes);
+        // Only its subject marks a reminder as private.
+        let subject = envelope.subject.as_ref().filter(|it| matches!(it, Subject::Reminder(_)));
+        let copy = Outgoing { subject, ..Outgoing::copy(&text, envelope.bytes) };
         if deliver_unless_full(context, from, person, &copy)?.is_some() {
             left = left.saturating_sub(1);
         }
@@ -498,7 +539,7 @@ fn deliver(
     tables::SENT.put(context.state, (from, id), &())?;
     threads::add(context.state, recipient, &envelope)?;
 
-    if !is_sealed_for_reader && from != chat::CLUSTER {
+    if !is_sealed_for_reader && (envelope.is_private() || text.sealed.is_some()) {
         resealing::add(context.state, id, &Unsealed::default(), &mut totals)?;
         // The sender's node has to act, and background jobs get no event of an inbox.
         if text.sealed.is_some() {

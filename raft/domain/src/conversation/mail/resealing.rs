@@ -4,6 +4,8 @@
 //! no key of the recipient, and unread ones that have followed an agent or a task to a colleague's
 //! machine. A node that can open such a message proposes a new box for it.
 //!
+//! Pending reminders are in the same index, under the ids after [`REMINDER_IDS`].
+//!
 //! A box needs the secret key of one of its two people. So a previous reader seals a message for
 //! the new reader, who then seals it for the sender.
 
@@ -20,6 +22,7 @@ use crate::cluster::tables::TAKEOVERS;
 use crate::cluster::{self, keys};
 use crate::conversation::mail::tables::{self, MAIL_TOTALS, UNSEALED};
 use crate::conversation::ownership::owner_of_caller;
+use crate::conversation::reminders::{REMINDERS, Reminder};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::protocol::event::Event;
@@ -35,6 +38,9 @@ pub const BOX_OVERHEAD_BYTES: usize = 160;
 /// The bytes of the boxes in one entry, unless it has only one.
 pub const BOXES_BYTES_MAX: usize = limits::ENTRY_BYTES_MAX - 8 * 1024;
 
+/// The offset of reminders' numbers in the index. No message's id reaches it.
+pub const REMINDER_IDS: u64 = 1 << 63;
+
 /// An entry of the index.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Unsealed {
@@ -48,6 +54,7 @@ pub(crate) struct Unsealed {
 
 /// A message of the index, and the people concerned.
 struct Case {
+    /// The recipient, and the number of the message in its inbox, or of the reminder.
     location: Location,
     entry: Unsealed,
     text: Text,
@@ -63,17 +70,35 @@ struct Case {
 
 impl Case {
     fn load(state: &dyn Read, id: u64, entry: Unsealed) -> Result<Self, Fault> {
+        if let Some(number) = id.checked_sub(REMINDER_IDS) {
+            let reminder = REMINDERS.require(state, number)?;
+            let text = reminder.body();
+            let sender = owner_of_caller(state, &reminder.by)?;
+            let location = Location { owner: reminder.to, number };
+            return Self::new(state, reminder.last_message, location, entry, text, sender);
+        }
+
         let location = tables::MAIL_IDS.require(state, id)?;
         let key = (location.owner.as_str(), location.number);
-        let envelope = tables::ENVELOPES.require(state, key)?;
+        let sender = sender_owner(state, &tables::ENVELOPES.require(state, key)?)?;
         let text = tables::TEXTS.require(state, key)?;
+        Self::new(state, id, location, entry, text, sender)
+    }
 
+    /// Finds the people concerned. `id` is the newest message at the time of writing.
+    fn new(
+        state: &dyn Read,
+        id: u64,
+        location: Location,
+        entry: Unsealed,
+        text: Text,
+        mut sender: Option<String>,
+    ) -> Result<Self, Fault> {
         let reader = match &entry.task_owner {
             Some(person) => Some(person.clone()),
             None => owner_of_caller(state, &location.owner)?,
         };
         let is_forfeited = predates_takeover(state, id, reader.as_deref())?;
-        let mut sender = sender_owner(state, &envelope)?;
         if predates_takeover(state, id, sender.as_deref())? {
             sender = None;
         }
@@ -126,7 +151,11 @@ impl Case {
 }
 
 /// Returns whether a message was sent before a person took over a name that had no machine.
-fn predates_takeover(state: &dyn Read, id: u64, person: Option<&str>) -> Result<bool, Fault> {
+pub(crate) fn predates_takeover(
+    state: &dyn Read,
+    id: u64,
+    person: Option<&str>,
+) -> Result<bool, Fault> {
     let Some(person) = person else { return Ok(false) };
     Ok(TAKEOVERS.get(state, person)?.is_some_and(|last| id <= last))
 }
@@ -180,6 +209,25 @@ pub(super) fn remove(state: &mut dyn Store, id: u64, totals: &mut MailTotals) ->
     }
     totals.unsealed = totals.unsealed.saturating_sub(1);
     UNSEALED.delete(state, id)
+}
+
+/// Adds a pending reminder to the index, unless it is sealed for its recipient.
+pub(crate) fn add_reminder(state: &mut dyn Store, reminder: &Reminder) -> Result<(), Fault> {
+    if let Some(sealed) = &reminder.sealed
+        && is_for(state, sealed, owner_of_caller(state, &reminder.to)?.as_deref())?
+    {
+        return Ok(());
+    }
+    let mut totals = MAIL_TOTALS.get(state, ())?.unwrap_or_default();
+    add(state, REMINDER_IDS.saturating_add(reminder.id), &Unsealed::default(), &mut totals)?;
+    MAIL_TOTALS.put(state, (), &totals)
+}
+
+/// Removes a reminder from the index, if it is there.
+pub(crate) fn remove_reminder(state: &mut dyn Store, number: u64) -> Result<(), Fault> {
+    let Some(mut totals) = MAIL_TOTALS.get(state, ())? else { return Ok(()) };
+    remove(state, REMINDER_IDS.saturating_add(number), &mut totals)?;
+    MAIL_TOTALS.put(state, (), &totals)
 }
 
 /// Has an agent's unread messages sealed for its owner, after it has registered on a machine.
@@ -283,8 +331,17 @@ pub(super) fn reseal(
 
         let Location { owner, number } = case.location;
         // A forfeited message only leaves the index, so that its two holders keep it.
-        let kept = if case.is_forfeited { case.text.sealed } else { None };
-        let text = Text { text: String::new(), sealed: kept.or_else(|| Some(sealed.clone())) };
+        let text = if case.is_forfeited && case.text.sealed.is_some() {
+            case.text
+        } else {
+            Text { text: String::new(), sealed: Some(sealed.clone()) }
+        };
+        if *id >= REMINDER_IDS {
+            let before = REMINDERS.require(context.state, number)?;
+            let after = Reminder { text: text.text, sealed: text.sealed, ..before };
+            REMINDERS.put(context.state, number, &after)?;
+            continue;
+        }
         tables::TEXTS.put(context.state, (&owner, number), &text)?;
         let event = Event::Inbox { conversation: owner.clone() };
         if !context.events.contains(&event) {
@@ -333,12 +390,16 @@ pub struct Batch {
     pub last: Option<u64>,
 }
 
-/// Returns the next messages after the id `after` that a node of `sealer` has to seal.
+/// Returns the next messages after the id `after` that a node of `sealer` has to seal. From
+/// [`REMINDER_IDS`] on, it returns reminders instead.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn next_batch(state: &dyn Read, sealer: &str, after: u64) -> Result<Batch, Fault> {
-    let range = KeyRange { start: UNSEALED.key(after.saturating_add(1)), ..UNSEALED.all() };
+    let start = UNSEALED.key(after.saturating_add(1));
+    let end =
+        if after < REMINDER_IDS { Some(UNSEALED.key(REMINDER_IDS)) } else { UNSEALED.all().end };
+    let range = KeyRange { start, end };
     let mut batch = Batch::default();
     let mut bytes: usize = 0;
     for row in UNSEALED.rows(state, range, Direction::Forward).take(BATCH_MAX) {
@@ -371,6 +432,7 @@ pub(crate) fn note_replaced_text(context: &mut Context<'_>) -> Result<(), Fault>
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn plain_remains(state: &dyn Read) -> Result<(u64, KeyRange), Fault> {
-    Ok((MAIL_TOTALS.get(state, ())?.unwrap_or_default().plain_until, tables::TEXTS.all()))
+pub fn plain_remains(state: &dyn Read) -> Result<(u64, [KeyRange; 2]), Fault> {
+    let until = MAIL_TOTALS.get(state, ())?.unwrap_or_default().plain_until;
+    Ok((until, [tables::TEXTS.all(), REMINDERS.all()]))
 }

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::Confirmation;
+use super::board::TimeSpec;
 use crate::protocol::sealed::Sealed;
 
 /// Commands of direct messages. A node never proposes `Send`, `Reply` or `Broadcast`: it turns them
@@ -166,6 +167,19 @@ pub enum Destination {
     /// The agents in a folder, as in [`MailCommand::Broadcast`].
     #[n(2)]
     Folder(#[n(0)] String),
+    /// The recipient of a reminder, as in [`super::ReminderCommand::Set`].
+    #[n(3)]
+    Reminder {
+        /// The recipient, by name or id; the caller by default.
+        #[n(0)]
+        to: Option<String>,
+        /// The due time.
+        #[n(1)]
+        at: TimeSpec,
+    },
+    /// The caller, as in [`super::bus::BusAction::Answer`]. That answer repeats a reminder's text.
+    #[n(4)]
+    BusAnswer,
 }
 
 /// A message whose text the state machine cannot read.
@@ -213,6 +227,8 @@ impl MailCommand {
                 Destination::Peer(_) => "mail_send",
                 Destination::Answer(_) => "mail_reply",
                 Destination::Folder(_) => "mail_broadcast",
+                Destination::Reminder { .. } => "reminder_set",
+                Destination::BusAnswer => "bus_send",
             },
             Self::Reseal { .. } => "mail_reseal",
         }

@@ -9,7 +9,8 @@ use super::board::TimeSpec;
 /// Commands about reminders.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ReminderCommand {
-    /// Schedules a reminder.
+    /// Schedules a reminder. A node never proposes this: it turns it into
+    /// [`super::MailCommand::SendSealed`]. The logs of earlier releases have it.
     #[n(0)]
     Set {
         /// The recipient, by name or id; the caller by default.
