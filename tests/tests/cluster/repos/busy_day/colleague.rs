@@ -86,9 +86,10 @@ impl<'a> Colleague<'a> {
             self.reopen(number).await;
         }
         let mut open = self.open_pulls().await;
-        // Each pull request gets about the same attention, however many there are.
+        // Each pull request gets about the same attention. A lone one gets that of three, or a day
+        // on which the others wait for it would outlast its deadline.
         let index = usize::try_from(self.random.below(8)).unwrap();
-        if index >= open.len() {
+        if open.is_empty() || index >= open.len().max(3) {
             return;
         }
         let index = self.random.below(u64::try_from(open.len()).unwrap());
