@@ -19,6 +19,8 @@ use crate::{etcd, nexus};
 pub(crate) const NODE_NAMES: [&str; 3] = ["one", "two", "three"];
 /// The timeout for a cluster to start, and to have a leader.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// The same under a probe. callgrind needs about 20 s to start one node of the quick build.
+const PROBED_START_TIMEOUT: Duration = Duration::from_secs(300);
 /// The interval between checks for a leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of log lines that are shown if a cluster does not start.
@@ -115,7 +117,8 @@ impl Cluster {
             }
             anyhow::Ok(cluster)
         };
-        let result = timeout(START_TIMEOUT, Box::pin(start)).await.context("timed out").flatten();
+        let limit = if probe.is_some() { PROBED_START_TIMEOUT } else { START_TIMEOUT };
+        let result = timeout(limit, Box::pin(start)).await.context("timed out").flatten();
         result
             .with_context(|| format!("cannot start {system}, which logged:\n{}", log_end(&folder)))
     }
