@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, ensure};
 use clap::ValueEnum as _;
 use futures::future::try_join_all;
+use nexus_ops::harness::members;
 use serde::Serialize;
 
 use crate::cluster::{Cluster, NODE_NAMES};
@@ -46,11 +47,13 @@ pub(crate) enum Quantity {
     Bytes,
     SystemCalls,
     ContextSwitches,
+    /// Processor time in microseconds. Unlike the others, it varies with the machine and its load.
+    Micros,
 }
 
 impl Quantity {
     /// All quantities, with their headings.
-    pub(crate) const COLUMNS: [(Self, &str); 7] = [
+    pub(crate) const COLUMNS: [(Self, &str); 8] = [
         (Self::Instructions, "instructions"),
         (Self::Allocations, "allocations"),
         (Self::Lookups, "lookups"),
@@ -58,6 +61,7 @@ impl Quantity {
         (Self::Bytes, "bytes"),
         (Self::SystemCalls, "system calls"),
         (Self::ContextSwitches, "context switches"),
+        (Self::Micros, "processor µs"),
     ];
 }
 
@@ -129,6 +133,9 @@ async fn count(
     counts: &mut Counts,
 ) -> anyhow::Result<()> {
     let mut cluster = Cluster::start_under(probe, flags, workspace).await?;
+    if counts.kind == Kind::Colleague {
+        give_away_second_node(flags, workspace, &cluster).await?;
+    }
     let mut writers = Writer::connect(&cluster, counts.kind, counts.clients).await?;
     write(&cluster, &mut writers, WARM_UP_WRITES).await?;
 
@@ -142,6 +149,23 @@ async fn count(
     ensure!(!cluster.find_leader().await?, "the leader has changed: stop other load, and retry");
     counts.add(&totals, each * clients);
     cluster.stop().await
+}
+
+/// Makes a colleague the owner of the second node.
+async fn give_away_second_node(
+    flags: &Flags,
+    workspace: &Workspace,
+    cluster: &Cluster,
+) -> anyhow::Result<()> {
+    let output = workspace
+        .command(&flags.nexus)
+        .args(["machine", "owner", "colleague", "--data"])
+        .arg(members::data_of_joined(cluster.folder(), 1))
+        .output()
+        .await?;
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "nexus machine owner: {}", error.trim());
+    Ok(())
 }
 
 /// Lets each client write, and waits until all nodes have applied those writes.

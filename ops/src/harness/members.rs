@@ -40,12 +40,17 @@ pub async fn start(up: &Program, root: &Path, count: usize) -> anyhow::Result<Ve
         // A benchmark's callers use several machines, which needs one owner, but no grants.
         arguments.retain(|argument| argument != "--mine");
         arguments.extend(port.clone());
-        members.push(member(up, root.join(format!("more-{number}")), &arguments).await?);
+        members.push(member(up, data_of_joined(root, number), &arguments).await?);
     }
     if let Some(first) = members.first() {
         wait_for_voters(&first.caller, count).await?;
     }
     Ok(members)
+}
+
+/// Returns the data folder of a node that [`start`] has joined to the first, counted from 1.
+pub fn data_of_joined(root: &Path, number: usize) -> PathBuf {
+    root.join(format!("more-{number}"))
 }
 
 /// Invites a voter, and returns the arguments with which `nexus up` joins.

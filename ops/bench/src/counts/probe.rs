@@ -17,7 +17,7 @@ pub(crate) enum Probe {
     Callgrind,
     /// System calls, and bytes written to files
     Strace,
-    /// Context switches
+    /// Context switches and processor time
     Kernel,
 }
 
@@ -51,7 +51,7 @@ impl Probe {
         let begin = async |process| match self {
             Self::Callgrind => callgrind::begin(workspace, folder, process).await,
             Self::Strace => strace::totals(folder, process),
-            Self::Kernel => context_switches(process),
+            Self::Kernel => kernel_totals(process),
         };
         try_join_all(cluster.processes()?.into_iter().map(begin)).await
     }
@@ -72,7 +72,7 @@ impl Probe {
                 callgrind::end(workspace, folder, process, &profile).await
             }
             Self::Strace => strace::totals(folder, process),
-            Self::Kernel => context_switches(process),
+            Self::Kernel => kernel_totals(process),
         };
         let mut nodes = try_join_all(cluster.processes()?.into_iter().enumerate().map(end)).await?;
 
@@ -85,17 +85,24 @@ impl Probe {
     }
 }
 
-/// Returns the context switches of the threads that a process has now.
-fn context_switches(process: u32) -> anyhow::Result<Totals> {
+/// Returns the context switches and the processor time of the threads that a process has now.
+fn kernel_totals(process: u32) -> anyhow::Result<Totals> {
     let threads = format!("/proc/{process}/task");
-    let mut total = 0;
+    let mut switches = 0;
+    let mut nanos = 0;
     for thread in std::fs::read_dir(&threads).context(threads)? {
+        let thread = thread?.path();
         // The thread may have ended since it was listed.
-        let status = std::fs::read_to_string(thread?.path().join("status")).unwrap_or_default();
+        let read = |file| std::fs::read_to_string(thread.join(file)).unwrap_or_default();
+
+        let status = read("status");
         for (_, count) in status.lines().filter_map(|it| it.split_once("voluntary_ctxt_switches:"))
         {
-            total += count.trim().parse::<u64>()?;
+            switches += count.trim().parse::<u64>()?;
+        }
+        if let Some((running, _)) = read("schedstat").split_once(' ') {
+            nanos += running.parse::<u64>()?;
         }
     }
-    Ok(Totals::from([(Quantity::ContextSwitches, total)]))
+    Ok(Totals::from([(Quantity::ContextSwitches, switches), (Quantity::Micros, nanos / 1_000)]))
 }

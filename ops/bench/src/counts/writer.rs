@@ -7,10 +7,12 @@ use nexus_ops::harness::client::{Client, next_value};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Node};
 
 /// The session that receives all direct messages.
 const READER: &str = "reader";
+/// The name of that session, if it is a colleague's.
+const READER_NAME: &str = "reviewer";
 
 /// A kind of write. Each has a request id, and a text of the usual size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, clap::ValueEnum)]
@@ -20,6 +22,8 @@ pub(crate) enum Kind {
     Chat,
     /// A direct message from an agent to another
     Direct,
+    /// A direct message to a colleague's agent, by its name
+    Colleague,
     /// A post in a meeting that all clients have joined
     Meeting,
 }
@@ -29,6 +33,7 @@ impl fmt::Display for Kind {
         f.write_str(match self {
             Self::Chat => "chat",
             Self::Direct => "direct",
+            Self::Colleague => "colleague",
             Self::Meeting => "meeting",
         })
     }
@@ -51,17 +56,19 @@ impl Writer {
         clients: u16,
     ) -> anyhow::Result<Vec<Self>> {
         let leader = cluster.nodes.first().context("the cluster has no node")?;
-        let connect = async || {
-            anyhow::Ok(
-                Client::connect(&leader.address, &leader.token).await?.with_request_ids(true),
-            )
+        let second = cluster.nodes.get(1).context("the cluster has no second node")?;
+        let connect = async |node: &Node| {
+            anyhow::Ok(Client::connect(&node.address, &node.token).await?.with_request_ids(true))
         };
 
-        let mut reader = connect().await?;
+        let mut reader = connect(if kind == Kind::Colleague { second } else { leader }).await?;
         let mut meeting = Value::Null;
         match kind {
             Kind::Chat => {}
             Kind::Direct => drop(reader.call_as(READER, "peers", &json!({})).await?),
+            Kind::Colleague => {
+                reader.call_as(READER, "set_profile", &json!({"name": READER_NAME})).await?;
+            }
             Kind::Meeting => {
                 let topic = json!({"topic": "Counts"});
                 let started = reader.call_as(READER, "start_meeting", &topic).await?;
@@ -71,7 +78,7 @@ impl Writer {
 
         let mut writers = Vec::new();
         for number in 0..clients {
-            let mut client = connect().await?;
+            let mut client = connect(leader).await?;
             let session = format!("writer-{number}");
             if kind == Kind::Meeting {
                 client.call_as(&session, "join_meeting", &json!({"meetingId": meeting})).await?;
@@ -87,8 +94,9 @@ impl Writer {
             let text = next_value();
             match self.kind {
                 Kind::Chat => self.client.write(text).await?,
-                Kind::Direct => {
-                    let to = format!("codex:{READER}");
+                Kind::Direct | Kind::Colleague => {
+                    let is_by_id = self.kind == Kind::Direct;
+                    let to = if is_by_id { format!("codex:{READER}") } else { READER_NAME.into() };
                     let message = json!({"to": to, "text": text, "expectsReply": false});
                     self.send("send", message).await?;
                 }
