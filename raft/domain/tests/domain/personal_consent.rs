@@ -12,8 +12,8 @@ use nexus_domain::{NodeId, TaskId, codec, consent, tasks};
 
 use crate::colleagues::{answer, deny, remove};
 use crate::logs::owners::{
-    ALPHA, ANNA, BEN, BETA, GUEST, Owners, Sender, TEMPORARY, WORKER, add, commit, configure,
-    holding, plan, push, repo, step, stored,
+    ALPHA, ANNA, BEN, BETA, GUEST, Owners, Sender, TEMPORARY, TOKEN, WORKER, add, commit,
+    configure, holding, plan, push, repo, step, stored,
 };
 use crate::logs::ownership::{claim, set_owner, start};
 use crate::migration::{migrate_rows, sealed};

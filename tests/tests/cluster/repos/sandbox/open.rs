@@ -28,7 +28,7 @@ async fn command_that_an_agent_has_configured_stays_in_the_sandbox() {
 
     let shell = desk.command(&["task", "open", &id]);
     let input = b"git status && echo by hand > MINE; exit\n";
-    Running::with_stdin(shell, input).wait(TIMEOUT).await.success();
+    drop(Running::with_stdin(shell, input).wait(TIMEOUT).await.success());
     let is_submitted = |task: &Task| task.steps("handed in").len() == 2;
     let second = team.wait_for(&id, "a second result", is_submitted).await;
     assert_eq!(second.0["evidence"]["files"], serde_json::json!(["MINE", "NOTE"]));
