@@ -1,11 +1,12 @@
 //! Finds the tasks that wait for a person. Finished tasks are not read.
 
+use nexus_contract::board::Situation;
 use nexus_contract::inbox::Pending;
 use nexus_domain::tasks::{self, Action, Person, Stage, Task};
 use nexus_domain::{Fault, Rejection, cluster};
 
 use super::board::STAGE_MAX;
-use super::standing::{self, Party, Standing};
+use super::standing::{self, Standing};
 use super::{BoardView, to_tasks};
 
 /// The number of a person's to-dos in an Inbox. Further ones follow when these are done.
@@ -51,8 +52,10 @@ pub fn tasks_for(state: &BoardView<'_>, person: &str) -> Result<Pending, Fault> 
                     stuck.push(task);
                 }
             } else {
-                let party = Standing::of(state, &task)?.waits_for;
-                if party.includes(person) && !is_review_for_others(state, &task, &party)? {
+                let standing = Standing::of(state, &task)?;
+                if standing.waits_for.includes(person)
+                    && !is_review_for_others(state, &task, &standing)?
+                {
                     waiting.push(task);
                 }
             }
@@ -81,12 +84,20 @@ pub fn tasks_for(state: &BoardView<'_>, person: &str) -> Result<Pending, Fault> 
 
 /// Returns whether the view's person may not approve a result, and another person who gets its
 /// review may. A result that nobody can approve stays in every Inbox, so that it is noticed.
-fn is_review_for_others(state: &BoardView<'_>, task: &Task, party: &Party) -> Result<bool, Fault> {
-    let (Some(own), Some(work)) = (state.person, &task.workflow) else { return Ok(false) };
-    if work.stage != Stage::Review || work.has_proposal() {
-        return Ok(false);
-    }
-    // An agent's question gets a conflict instead, and any person can reply to it.
+fn is_review_for_others(
+    state: &BoardView<'_>,
+    task: &Task,
+    standing: &Standing,
+) -> Result<bool, Fault> {
+    let has_result = matches!(
+        standing.situation,
+        Situation::InReview
+            | Situation::PartlyDone
+            | Situation::UnclearEnding
+            | Situation::Answered
+            | Situation::GaveUp
+    );
+    let Some(own) = state.person.filter(|_| has_result) else { return Ok(false) };
     let refusal = tasks::refusal_of(state, task, own, Action::Accept)?;
     if !matches!(refusal, Some(Rejection::Forbidden { .. })) {
         return Ok(false);
@@ -96,7 +107,7 @@ fn is_review_for_others(state: &BoardView<'_>, task: &Task, party: &Party) -> Re
     for member in cluster::members(state)? {
         let Some(owner) = member.owner.as_deref() else { continue };
         let person = Person { id: owner, node: member.id };
-        if party.includes(owner)
+        if standing.waits_for.includes(owner)
             && tasks::refusal_of(state, task, person, Action::Accept)?.is_none()
         {
             approvers.push(owner.to_owned());
