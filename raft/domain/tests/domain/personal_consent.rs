@@ -290,9 +290,11 @@ fn person_who_assigns_a_task_to_their_own_agent_has_consented_to_it() {
 #[test]
 fn assignment_is_no_consent_unless_a_person_chooses_their_own_agent() {
     let bens_agent = (BETA.0, "claude:helper");
-    for (by, to) in
-        [(BEN, WORKER), (WORKER, WORKER), (TOKEN, WORKER), (ANNA, bens_agent), (ANNA, ANNA)]
-    {
+    let mut owners = start();
+    owners.run(TOKEN, plan(None));
+    owners.refuse(TOKEN, assign_to(WORKER), "an agent token cannot");
+
+    for (by, to) in [(BEN, WORKER), (WORKER, WORKER), (ANNA, bens_agent), (ANNA, ANNA)] {
         let mut owners = start();
         owners.register(bens_agent);
         // An agent can assign only a task that it has created.
