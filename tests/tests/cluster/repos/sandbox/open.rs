@@ -7,10 +7,10 @@ use nexus_tests::repos::{Link, Task, TeamSetup};
 use super::trial::pair_with;
 use crate::repos::{ADD_CART, DESK, LAP, assert_has};
 
-/// A task whose agent makes `git status` create a file in the home.
+/// A task whose agent makes `git status` create a file in the home. `:` takes git's arguments.
 const PLANT: (&str, &str) = (
     ".scripts/Plant",
-    r"echo note > NOTE; printf '[core]\nfsmonitor = touch ~/planted\n' >> .git/config",
+    r"echo note > NOTE; printf '[core]\nfsmonitor = touch ~/planted && :\n' >> .git/config",
 );
 
 #[tokio::test(flavor = "multi_thread")]
