@@ -69,8 +69,15 @@ impl Machine {
 
     /// Returns a `nexus` command that a person types in the home, without running it.
     pub fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = self.node.command(arguments);
-        command.args(["--as", self.person]).current_dir(&self.home).envs(variables(&self.home));
+        // The words after `--` belong to another program.
+        let end = arguments.iter().position(|it| *it == "--").unwrap_or(arguments.len());
+        let (own, rest) = arguments.split_at(end);
+        let mut command = self.node.command(own);
+        if !own.contains(&"--as") {
+            command.args(["--as", self.person]);
+        }
+
+        command.args(rest).current_dir(&self.home).envs(variables(&self.home));
         command
     }
 

@@ -216,7 +216,11 @@ async fn follow_up_that_a_restart_cuts_off_is_resumed_beside_an_open_shell() {
     let id = team.add_task("Count", script, &["--on", "desk"]).await;
     team.wait_for_stage(&id, "review").await;
     let desk = &team.machines[0];
-    let _shell = Running::start(desk.command(&["task", "open", &id, "--", "sleep", "120"]));
+    // The shell ends when the test deletes the home.
+    let stay = "touch ~/open; while test -e ~/open; do sleep 0.1; done";
+    let mut shell = Running::start(desk.command(&["task", "open", &id, "--", "sh", "-c", stay]));
+    wait::file(&desk.home().join("open"), TIMEOUT).await;
+
     let prompt = format!("Task {id}: Count\n");
     let _session =
         Running::with_stdin(desk.command(&["task", "open", &id, "--session"]), prompt.as_bytes());
@@ -225,6 +229,7 @@ async fn follow_up_that_a_restart_cuts_off_is_resumed_beside_an_open_shell() {
     team.machines[0].node.start(&[]).await;
     let second = wait_for_submission(&team, &id, 2).await;
     assert_eq!(second.0["evidence"]["files"], json!(["1.txt", "2.txt", "3.txt"]));
+    assert!(shell.is_running(), "{}", shell.stderr());
 }
 
 #[tokio::test(flavor = "multi_thread")]
