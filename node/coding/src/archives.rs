@@ -56,7 +56,7 @@ impl SessionArchives {
         agent: AgentKind,
         id: &str,
     ) -> Result<Offer, ApiError> {
-        self.store.check_movable(agent, id)?;
+        self.store.check_movable(agent, id).await?;
         let folder = self.store.origin_of(agent, id).await?.folder;
         let sessions = Arc::clone(&self.sessions);
         let offer = move || {
@@ -82,7 +82,7 @@ impl SessionArchives {
         id: String,
         known_commits: Vec<String>,
     ) -> Result<SessionArchive, ApiError> {
-        self.store.check_movable(agent, &id)?;
+        self.store.check_movable(agent, &id).await?;
         let conversation = self.context.presence.conversation_of_session(&session_key(agent, &id));
         let archive = self
             .files

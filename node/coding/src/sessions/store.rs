@@ -13,9 +13,11 @@ use std::time::{Duration, SystemTime};
 use nexus_agents::sessions::{Answer, Origin, Sessions};
 use nexus_contract::agents::{AgentKind, Session};
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::conversations;
 use nexus_node_core::Context;
 
 use super::ids::{no_session_error, session_key, without_prefix};
+use crate::authors::Author;
 
 /// The folder with a file for each session of a container. The file names its working directory.
 const CONTAINER_SESSIONS: &str = "coding/containers/sessions";
@@ -93,16 +95,28 @@ impl SessionStore {
         }
     }
 
-    /// Refuses to move or copy the session of a container. The other machine would resume it on its
-    /// host, and the archive would have the folder that the container has named in the transcript.
-    pub(crate) fn check_movable(&self, agent: AgentKind, id: &str) -> Result<(), ApiError> {
-        if self.container_folder(agent, id).is_none() {
-            return Ok(());
+    /// Refuses to move or copy a session that must not resume on the other machine's host.
+    pub(crate) async fn check_movable(&self, agent: AgentKind, id: &str) -> Result<(), ApiError> {
+        // The archive would also have the folder that the container has named in the transcript.
+        if self.container_folder(agent, id).is_some() {
+            return Err(ApiError::invalid(
+                "cannot move or copy a session that ran in a container, because it would continue \
+                 outside one: start a new session on the other machine",
+            ));
         }
-        Err(ApiError::invalid(
-            "cannot move or copy a session that ran in a container, because it would continue \
-             outside one: start a new session on the other machine",
-        ))
+
+        // The folder still names the task after that has ended, or has got another agent.
+        let wanted = id.to_owned();
+        let folder = self.read(move |all, _| all.origin(agent, &wanted)?.folder).await?;
+        let task = folder.and_then(|it| conversations::folder_task(&it.to_string_lossy()));
+        let cluster = &self.context.cluster;
+        if task.is_some_and(|it| Author::of_task(cluster, it, "").includes_other_person(cluster)) {
+            return Err(ApiError::invalid(
+                "cannot move or copy the session of another person's task, because it would \
+                 continue without a sandbox: start a new session on the other machine",
+            ));
+        }
+        Ok(())
     }
 
     /// Returns all model responses in a session's files.

@@ -71,7 +71,7 @@ impl MoveSource {
         self.terminals.reclaim_from_successor(agent, id).await?;
         let mut queued = self.run_control.list_after_submissions().await;
         // By now, each listed run has recorded its container.
-        self.store.check_movable(agent, id)?;
+        self.store.check_movable(agent, id).await?;
         queued.retain(|run| run.agent == agent && run.session_id == id);
         // The target would refuse to continue the turn.
         if queued.iter().any(|run| run.paused) {

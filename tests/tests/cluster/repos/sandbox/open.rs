@@ -1,8 +1,8 @@
 //! `nexus task open` runs nothing on the host that a task's agent has written.
 
 use nexus_tests::command::Running;
-use nexus_tests::process::TIMEOUT;
-use nexus_tests::repos::{Link, Task, TeamSetup};
+use nexus_tests::process::{TIMEOUT, text};
+use nexus_tests::repos::{Link, Task, Team, TeamSetup};
 
 use super::trial::pair_with;
 use crate::repos::{ADD_CART, DESK, LAP, assert_has};
@@ -38,8 +38,8 @@ async fn command_that_an_agent_has_configured_stays_in_the_sandbox() {
     assert!(planted.exists());
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn colleagues_task_is_neither_opened_nor_resumed_on_the_host() {
+/// Returns a team, and the id of the desk's task that the lap has done without a sandbox.
+async fn colleagues_task_in_review() -> (Team, String) {
     let team = Box::pin(TeamSetup::new(Link::Loopback).start_colleagues()).await;
     team.create_project(&[]).await;
     let lap = &team.machines[LAP];
@@ -49,6 +49,13 @@ async fn colleagues_task_is_neither_opened_nor_resumed_on_the_host() {
     let (request, _) = lap.node.wait_for_consent_request("task").await;
     lap.nexus(&["access", "consent", &request]).await;
     team.wait_for_stage(&id, "review").await;
+    (team, id)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn colleagues_task_is_neither_opened_nor_resumed_on_the_host() {
+    let (team, id) = Box::pin(colleagues_task_in_review()).await;
+    let lap = &team.machines[LAP];
 
     for flags in [&[][..], &["--no-sandbox"]] {
         let open = [&["task", "open", &id][..], flags, &["--", "sh", "-c", "touch ran"]].concat();
@@ -60,4 +67,22 @@ async fn colleagues_task_is_neither_opened_nor_resumed_on_the_host() {
     let refused = Running::with_stdin(session, b"Continue.\n").wait(TIMEOUT).await;
     assert_has(&refused.stderr, "its agent has no sandbox here");
     assert_eq!(team.agent.turns(&id).len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn session_of_a_colleagues_task_is_neither_moved_nor_copied() {
+    let (team, id) = Box::pin(colleagues_task_in_review()).await;
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
+    desk.nexus(&["access", "allow", "lap", "steer"]).await;
+    lap.nexus(&["access", "allow", "desk", "steer"]).await;
+    let opened = lap.try_nexus(&["task", "open", &id, "--json"]).await.success().json();
+    let session = text(&opened["session"]);
+
+    // While the task has this session, it refuses a move for another reason.
+    desk.nexus(&["task", "cancel", &id]).await;
+    for option in ["--keep-copy", "--to"] {
+        let refused = lap.try_nexus(&["move", &session, option, "desk"]).await;
+        assert_has(&refused.stderr, "the session of another person's task");
+    }
 }
