@@ -16,6 +16,7 @@ use nexus_git::{GitError, at, files, index};
 use nexus_ids::{CommitId, RepoId};
 
 use super::private_git::{PrivateGit, Record};
+use super::visits::Visits;
 use super::{Workspace, borrowed_folder, exports, is_state_folder, state_folder, submodules};
 use crate::containers::{Mount, changes_of_home};
 use crate::executor::Executor;
@@ -214,7 +215,13 @@ impl Workspace {
                 Err(TryLockError::Error(error)) => return Err(at(&path)(error)),
             }
         }
-        let text = format!("a command is still working in {}", self.folder().display());
+
+        let folder = self.folder().display();
+        let text = if Visits::of(self.folder()).has_shell() {
+            format!("a shell of `nexus task open` is still open in {folder}: exit that shell")
+        } else {
+            format!("a command is still working in {folder}")
+        };
         Err(GitError::Run(io::Error::other(text)))
     }
 

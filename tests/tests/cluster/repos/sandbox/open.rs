@@ -3,9 +3,10 @@
 use nexus_tests::command::Running;
 use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::repos::{Link, Task, Team, TeamSetup};
+use nexus_tests::wait;
 
-use super::trial::pair_with;
-use crate::repos::{ADD_CART, DESK, LAP, assert_has};
+use super::trial::{ADD_NOTE, pair_with};
+use crate::repos::{ADD_CART, DESK, LAP, assert_has, assert_no_failure};
 
 /// A task whose agent makes `git status` create a file in the home. `:` takes git's arguments.
 const PLANT: (&str, &str) = (
@@ -36,6 +37,29 @@ async fn command_that_an_agent_has_configured_stays_in_the_sandbox() {
 
     desk.nexus(&["task", "open", &id, "--no-sandbox", "--", "sh", "-c", "git status"]).await;
     assert!(planted.exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_names_the_sandboxed_shell_for_which_it_waits() {
+    let team = pair_with(&[ADD_NOTE]).await;
+    let desk = &team.machines[DESK];
+    desk.add_repository(&["--sandbox", "--max-agents=1"]).await;
+    let id = team.add_plain_task("Add a note", &[]).await;
+    team.wait_for_stage(&id, "review").await;
+
+    // A file in `.git` does not count as an edit.
+    let stay = "touch .git/open; while test -e .git/open; do sleep 0.1; done";
+    let _shell = Running::start(desk.command(&["task", "open", &id, "--", "sh", "-c", stay]));
+    let marker = desk.workspace(&id).unwrap().join(".git/open");
+    wait::file(&marker, TIMEOUT).await;
+
+    desk.nexus(&["task", "request-changes", &id, "Write it again"]).await;
+    let names_shell = |task: &Task| task.waiting().contains("`nexus task open` is still open");
+    team.wait_within(2 * TIMEOUT, &id, "a wait for the shell", names_shell).await;
+
+    std::fs::remove_file(marker).unwrap();
+    let is_submitted = |task: &Task| task.steps("handed in").len() == 2;
+    assert_no_failure(&team.wait_for(&id, "a second result", is_submitted).await);
 }
 
 /// Returns a team, and the id of the desk's task that the lap has done without a sandbox.
