@@ -42,7 +42,8 @@ impl Checks {
     ) -> Option<String> {
         let branch = target.branch.clone();
         let head = target.head.commit.clone();
-        let request = &CheckRequest { repo: repo.clone(), branch, commit: head.clone(), head };
+        let commit = head.clone();
+        let request = &CheckRequest { repo: repo.clone(), branch, head, commit, tasks: Vec::new() };
         let workers = self.replicas.other_workers(repo, &commands.needs).ok()?;
         let mut answers = FuturesUnordered::from_iter(workers.iter().map(|peer| async move {
             let check = self.replicas.check_on(peer, request, commands.timeout).await.ok()??;

@@ -143,7 +143,7 @@ impl<'a> Round<'a> {
             let result = if let Some(worker) = &worker {
                 let branch = target.branch;
                 let head = target.head.commit;
-                let request = CheckRequest { repo, branch, head, commit: commit.clone() };
+                let request = CheckRequest { repo, branch, head, commit: commit.clone(), tasks };
                 queue.replicas.check_on(worker, &request, timeout).await
             } else {
                 let slot = queue.checks.queue_slot(&repo).await.with_tasks(tasks);

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use nexus_domain::command::repos::Check;
-use nexus_domain::{NodeId, consent, repos};
+use nexus_domain::{NodeId, TaskId, consent, repos};
 
 use super::MergeQueue;
 use super::job::Job;
@@ -56,7 +56,7 @@ impl MergeQueue {
         from: NodeId,
         request: CheckRequest,
     ) -> Result<Option<Check>, RepoError> {
-        let CheckRequest { repo, branch, head, commit } = request;
+        let CheckRequest { repo, branch, head, commit, tasks } = request;
         let cluster = &self.context.cluster;
         let job = Job { repo: repo.clone(), branch };
         // This machine runs the head in any case, so any worker may ask for that.
@@ -71,13 +71,14 @@ impl MergeQueue {
             return Err(RepoError::Invalid(why.to_owned()));
         }
         // The merger chooses the commit, so consent to its tasks is not enough.
-        let (tasks, is_trusted) = cluster.read_local(|view| {
+        let (queued, is_trusted) = cluster.read_local(|view| {
             let is_trusted = consent::trusts(view, cluster.node(), from)?;
             Ok((job.tasks(view)?.iter().map(|task| task.id).collect::<Vec<_>>(), is_trusted))
         })?;
         if !is_head && !is_trusted {
             return Err(RepoError::Unavailable("it does not trust the merger".to_owned()));
         }
+        let tasks = if is_head { Vec::new() } else { require_queued(tasks, &queued)? };
         // The commands come from this machine's log, never from the request.
         let target = job.target(cluster)?;
         self.checks.gate.admit(&repo, &target)?;
@@ -93,7 +94,7 @@ impl MergeQueue {
         }
         let slot = tokio::time::timeout(SLOT_TIMEOUT, self.checks.queue_slot(&repo)).await;
         let slot = slot.map_err(|_elapsed| RepoError::Unavailable("it is busy".to_owned()))?;
-        let mut slot = slot.with_tasks(if is_head { Vec::new() } else { tasks });
+        let mut slot = slot.with_tasks(tasks);
         if !is_head && has_colleagues_machine(cluster, &[from])? {
             slot = slot.for_colleagues();
         }
@@ -102,5 +103,29 @@ impl MergeQueue {
             return Err(RepoError::Unavailable("it may lack a program of the check".to_owned()));
         }
         Ok(check)
+    }
+}
+
+/// Returns the tasks of a merger's commit, if all are still in the queue. They decide which consent
+/// and which caches the check needs.
+fn require_queued(tasks: Vec<TaskId>, queued: &[TaskId]) -> Result<Vec<TaskId>, RepoError> {
+    if tasks.is_empty() || tasks.iter().any(|task| !queued.contains(task)) {
+        return Err(outdated());
+    }
+    Ok(tasks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commit_is_checked_only_while_all_its_tasks_are_queued() {
+        let queued = [TaskId(1), TaskId(3)];
+        assert_eq!(require_queued(vec![TaskId(1)], &queued).unwrap(), [TaskId(1)]);
+
+        for tasks in [vec![TaskId(1), TaskId(2)], Vec::new()] {
+            assert!(matches!(require_queued(tasks, &queued), Err(RepoError::Conflict(_))));
+        }
     }
 }

@@ -49,6 +49,9 @@ pub(crate) struct CheckRequest {
     /// The branch's head, from which the commands come.
     pub(crate) head: CommitId,
     pub(crate) commit: CommitId,
+    /// The tasks whose changes the commit adds to the head.
+    #[serde(default)]
+    pub(crate) tasks: Vec<TaskId>,
 }
 
 /// The start of a transfer.
