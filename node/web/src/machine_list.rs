@@ -1,5 +1,7 @@
 //! The machines with their state and their work, for the sidebar.
 
+use std::sync::atomic::Ordering;
+
 use maud::{Markup, html};
 use nexus_contract::http::MemberState;
 use nexus_domain::command::presence::NodeState;
@@ -27,6 +29,12 @@ struct Machine {
 fn load(visit: &Visit<'_>) -> Vec<Machine> {
     let cluster = &visit.node().cluster;
     let members = cluster.local_status().members;
+    // The other machines refuse a removed one, so their state is unknown.
+    let is_listed = members.iter().any(|member| member.id == cluster.node());
+    if !is_listed || visit.is_removed.load(Ordering::Relaxed) {
+        return Vec::new();
+    }
+
     cluster.read_local(|view| with_work(view, &members)).unwrap_or_default()
 }
 

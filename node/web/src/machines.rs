@@ -14,11 +14,14 @@ mod positions;
 mod rows;
 mod tokens;
 
+use std::sync::atomic::Ordering;
+
 use maud::html;
 use nexus_contract::ApiError;
 use nexus_contract::http::{InviteRequest, InviteState, Role};
 use nexus_node_admin::members::{self, Removal};
 use nexus_node_core::agent_tokens;
+use nexus_node_format::health::is_removed;
 use picture::Picture;
 
 use crate::address::Form;
@@ -40,6 +43,12 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         Box::pin(nexus_node_admin::tokens::list(&node.context, false)),
     );
     let picture = picture?;
+    // The other machines refuse a removed one, so their health is unknown.
+    if is_removed(&picture.cluster) || picture.cluster.seems_removed {
+        visit.is_removed.store(true, Ordering::Relaxed);
+        return Ok(View::new(layout::machines(), health::section(&picture.cluster)));
+    }
+
     let token_list = token_list?;
     let mut open_invites = invite_list?.invites;
     open_invites.retain(|invite| invite.state == InviteState::Open);

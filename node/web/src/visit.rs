@@ -48,6 +48,8 @@ pub(crate) struct Visit<'a> {
     is_incomplete: AtomicBool,
     /// The machines that do not answer, if the page has asked the leader about that.
     silent_machines: OnceLock<Vec<NodeId>>,
+    /// Set if the page has learnt that this machine was removed from the cluster.
+    pub(crate) is_removed: AtomicBool,
     /// The name of the form's field that an error is about, if the error names it otherwise.
     pub(crate) invalid_field: OnceLock<String>,
     /// Set if the form's change went to the outbox, which ends its handler with an error.
@@ -69,6 +71,7 @@ impl<'a> Visit<'a> {
             shown_task: OnceLock::new(),
             is_incomplete: AtomicBool::new(false),
             silent_machines: OnceLock::new(),
+            is_removed: AtomicBool::new(false),
             invalid_field: OnceLock::new(),
             is_queued: AtomicBool::new(false),
             inbox: OnceCell::new(),

@@ -4,6 +4,7 @@
 use jiff::Timestamp;
 use nexus_tests::process::{Node, TIMEOUT, text, three_voters};
 use nexus_tests::wait;
+use nexus_tests::web::Session;
 use serde_json::{Value, json};
 
 async fn pair(invite: &[&str]) -> (Node, Node) {
@@ -159,6 +160,13 @@ async fn reinstalled_machine_replaces_its_old_entry() {
             shown.contains("seems to have been removed").then_some(()).ok_or(shown)
         })
         .await;
+    }
+
+    let link = old.nexus(&["open", "--json"]).await.success().json();
+    let page = Session::sign_in(&text(&link["url"])).await.get("/machines").await.1;
+    assert!(page.contains("seems to have been removed"), "{page}");
+    for absent in ["Not responding", "id=\"machine-", "id=\"sidebar-machine-"] {
+        assert!(!page.contains(absent), "{absent}: {page}");
     }
 }
 
