@@ -97,7 +97,11 @@ fn is_review_for_others(
             | Situation::Answered
             | Situation::GaveUp
     );
-    let Some(own) = state.person.filter(|_| has_result) else { return Ok(false) };
+    if !has_result {
+        return Ok(false);
+    }
+
+    let Some(own) = state.person else { return Ok(false) };
     let refusal = tasks::refusal_of(state, task, own, Action::Accept)?;
     if !matches!(refusal, Some(Rejection::Forbidden { .. })) {
         return Ok(false);
