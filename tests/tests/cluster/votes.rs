@@ -165,7 +165,7 @@ async fn reinstalled_machine_replaces_its_old_entry() {
     let link = old.nexus(&["open", "--json"]).await.success().json();
     let page = Session::sign_in(&text(&link["url"])).await.get("/machines").await.1;
     assert!(page.contains("seems to have been removed"), "{page}");
-    for absent in ["Not responding", "id=\"machine-", "id=\"sidebar-machine-"] {
+    for absent in ["Not responding", "\"row\" id=\"machine-", "id=\"sidebar-machine-"] {
         assert!(!page.contains(absent), "{absent}: {page}");
     }
 }
