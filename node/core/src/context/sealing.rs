@@ -13,7 +13,6 @@ use nexus_domain::cluster::keys::current_key;
 use nexus_domain::command::ReminderCommand;
 use nexus_domain::command::bus::{BusAction, BusCommand};
 use nexus_domain::command::mail::{Destination, MailCommand, SealedMail};
-use nexus_domain::conversations::{by_name, task_number};
 use nexus_domain::mail::resealing::{BOX_OVERHEAD_BYTES, BOXES_BYTES_MAX};
 use nexus_domain::ownership::owner_of_caller;
 use nexus_domain::questions::has_question_mark;
@@ -32,7 +31,7 @@ const KEY_TIMEOUT: Duration = Duration::from_secs(3);
 const KEY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The timeout for bringing the local state up to date.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
-/// The age up to which the local state is current enough to tell the owner of an agent.
+/// The age up to which the local state is current enough to tell the owner of an agent's id.
 const VIEW_AGE_MILLIS_MAX: u64 = 1_000;
 
 /// A direct message or a reminder that is not sealed yet.
@@ -192,15 +191,18 @@ impl Context {
     }
 
     /// Returns whether the local state tells the owner behind an address without asking the leader.
+    /// A name can pass to another person's agent at any time, but an id only with a recorded move.
     fn is_current_for(&self, to: &Destination) -> bool {
-        if matches!(to, Destination::Peer(to) if people::is_person(to)) {
-            return true;
+        match to {
+            Destination::Peer(to) if people::is_person(to) => return true,
+            Destination::Peer(to) if to.caller_kind().is_conversation() => {}
+            Destination::Answer(_) | Destination::BusAnswer => {}
+            Destination::Peer(_) | Destination::Folder(_) | Destination::Reminder { .. } => {
+                return false;
+            }
         }
-
-        let Ok(fresh) = self.cluster.read_stale(|view| is_steady(view, to)) else { return false };
-        let as_of = fresh.stale.and_then(|stale| stale.as_of);
-        let age = as_of.map(|at| self.clock.wall_millis().abs_diff(at));
-        fresh.value && age.is_some_and(|age| age <= VIEW_AGE_MILLIS_MAX)
+        let as_of = self.cluster.read_stale(|_| Ok(())).ok().and_then(|fresh| fresh.stale?.as_of);
+        as_of.is_some_and(|at| self.clock.wall_millis().abs_diff(at) <= VIEW_AGE_MILLIS_MAX)
     }
 
     /// Returns the command for the log, with as many boxes as fit into an entry.
@@ -254,17 +256,6 @@ impl Context {
         }
         Ok(outcome)
     }
-}
-
-/// Returns whether an address reaches another person only after its agent has moved, or has given
-/// up its name. A task or a folder can lead to somebody else at any time.
-fn is_steady(view: &View<'_>, to: &Destination) -> Result<bool, Fault> {
-    Ok(match to {
-        Destination::Peer(to) if to.caller_kind().is_conversation() => true,
-        Destination::Peer(to) => task_number(to).is_none() && by_name(view, to)?.is_some(),
-        Destination::Answer(_) | Destination::BusAnswer => true,
-        Destination::Folder(_) | Destination::Reminder { .. } => false,
-    })
 }
 
 fn no_key() -> ApiError {
