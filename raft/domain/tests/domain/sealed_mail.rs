@@ -71,6 +71,16 @@ fn assert_all_sealed(owners: &Owners) {
     assert_eq!(invariants::check(&owners.store).unwrap(), Vec::<String>::new());
 }
 
+/// Removes Ben's machine as lost, and returns the new machine that gets his name.
+fn take_over_bens_name(owners: &mut Owners) -> Sender {
+    owners.run(ALPHA, Command::Cluster(ClusterCommand::RemoveLost { node: BETA.0 }));
+    let gamma = ownership::join(owners, "gamma");
+    owners.run(gamma, ownership::claim("person:carl"));
+    owners.run(gamma, ownership::set_owner(gamma, BEN.1));
+    owners.run(ALPHA, ownership::set_owner(gamma, BEN.1));
+    gamma
+}
+
 #[test]
 fn message_to_a_person_without_a_key_waits_until_its_sender_seals_it_again() {
     let mut owners = start();
@@ -129,11 +139,7 @@ fn taken_over_name_gets_no_earlier_message_and_is_announced() {
     owners.run(WORKER, sealed_message(PEER, sealed("Which fee?", [ANNAS_KEY; 2])));
     let id = mail::last_id(&owners.store).unwrap();
 
-    owners.run(ALPHA, Command::Cluster(ClusterCommand::RemoveLost { node: BETA.0 }));
-    let gamma = ownership::join(&mut owners, "gamma");
-    owners.run(gamma, ownership::claim("person:carl"));
-    owners.run(gamma, ownership::set_owner(gamma, BEN.1));
-    owners.run(ALPHA, ownership::set_owner(gamma, BEN.1));
+    let gamma = take_over_bens_name(&mut owners);
     assert!(was_told(&owners, BEN, "now belongs to the owner of gamma"));
     publish(&mut owners, gamma, CARLS_KEY);
 
@@ -144,6 +150,25 @@ fn taken_over_name_gets_no_earlier_message_and_is_announced() {
     assert_eq!(text(ANNAS_KEY), "Which fee?");
     assert_ne!(text(CARLS_KEY), "Which fee?");
     assert_all_sealed(&owners);
+}
+
+#[test]
+fn message_from_before_a_takeover_blocks_no_later_one() {
+    let mut owners = start();
+    publish(&mut owners, ALPHA, ANNAS_KEY);
+    publish(&mut owners, BETA, BENS_KEY);
+    owners.run(WORKER, sealed_message(BEN, sealed("Which fee?", [ANNAS_KEY, BENS_KEY])));
+    let earlier = mail::last_id(&owners.store).unwrap();
+
+    let gamma = take_over_bens_name(&mut owners);
+    publish(&mut owners, gamma, CARLS_KEY);
+    owners.run(WORKER, sealed_message(BEN, sealed("Welcome back.", [ANNAS_KEY, CARLS_KEY])));
+
+    let view = WithKey(&owners, CARLS_KEY);
+    assert!(!mail::is_locked(&view, earlier).unwrap());
+    assert_eq!(mail::message(&view, BEN.1, earlier).unwrap().unwrap().text, mail::LOCKED);
+    let waiting = mail::waiting(&view, BEN.1, 0, 50).unwrap();
+    assert_eq!(waiting.headings.last().unwrap().first_line, "Welcome back.");
 }
 
 /// Sets a reminder for [`PEER`] that only Anna can open.
@@ -218,11 +243,7 @@ fn taken_over_name_gets_no_earlier_reminder() {
     publish(&mut owners, ALPHA, ANNAS_KEY);
     remind_with_annas_key(&mut owners);
 
-    owners.run(ALPHA, Command::Cluster(ClusterCommand::RemoveLost { node: BETA.0 }));
-    let gamma = ownership::join(&mut owners, "gamma");
-    owners.run(gamma, ownership::claim("person:carl"));
-    owners.run(gamma, ownership::set_owner(gamma, BEN.1));
-    owners.run(ALPHA, ownership::set_owner(gamma, BEN.1));
+    let gamma = take_over_bens_name(&mut owners);
     publish(&mut owners, gamma, CARLS_KEY);
 
     let batch = resealing::next_batch(&WithKey(&owners, ANNAS_KEY), ANNA.1, REMINDER_IDS).unwrap();
@@ -243,11 +264,7 @@ fn taken_over_name_loses_its_grants_and_its_place_among_approvers() {
         owners.run(ANNA, Command::Agents(allow));
     }
 
-    owners.run(ALPHA, Command::Cluster(ClusterCommand::RemoveLost { node: BETA.0 }));
-    let gamma = ownership::join(&mut owners, "gamma");
-    owners.run(gamma, ownership::claim("person:carl"));
-    owners.run(gamma, ownership::set_owner(gamma, BEN.1));
-    owners.run(ALPHA, ownership::set_owner(gamma, BEN.1));
+    take_over_bens_name(&mut owners);
 
     let grants = agents::permanent_grants(&owners.store, ALPHA.0).unwrap();
     assert!(!grants.contains_key(&Grantee::Person(BEN.1.into())));

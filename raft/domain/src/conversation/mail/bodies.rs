@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use super::resealing::predates_takeover;
 use super::{Envelope, Location, Subject, heading_of, numbers};
 use crate::cluster::{self, keys};
 use crate::conversation::chat::CLUSTER;
@@ -63,11 +64,17 @@ impl Text {
         }
     }
 
-    /// Returns whether a reader has to wait for a key. Nobody waits for a lost message, because it
-    /// would block the later ones for ever.
-    fn is_locked(&self, state: &dyn Read) -> Result<bool, Fault> {
+    /// Returns whether a reader has to wait for a key. Nobody waits for a message that is lost, or
+    /// older than the takeover of their name, because it would block the later ones for ever.
+    fn is_locked(&self, state: &dyn Read, reader: &str, number: u64) -> Result<bool, Fault> {
         let Some(sealed) = &self.sealed else { return Ok(false) };
-        Ok(state.unseal(sealed).is_none() && !is_lost(state, sealed)?)
+        if state.unseal(sealed).is_some() || is_lost(state, sealed)? {
+            return Ok(false);
+        }
+
+        let id = tables::ENVELOPES.require(state, (reader, number))?.id;
+        let owner = owner_of_caller(state, reader)?;
+        Ok(!predates_takeover(state, id, owner.as_deref())?)
     }
 }
 
@@ -119,7 +126,7 @@ pub(super) fn until_locked(
     let keys = numbers(&tables::TEXTS, reader, range);
     for row in tables::TEXTS.rows(state, keys, Direction::Forward).take(most) {
         let ((_, number), text) = row?;
-        if text.is_locked(state)? {
+        if text.is_locked(state, reader, number)? {
             return Ok(IdRange { upto: number.saturating_sub(1), ..range });
         }
     }
@@ -146,7 +153,11 @@ pub fn takeable(state: &dyn Read, reader: &str, range: IdRange, count: u32) -> R
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn is_locked(state: &dyn Read, id: u64) -> Result<bool, Fault> {
-    by_id(state, id)?.map_or(Ok(false), |text| text.is_locked(state))
+    let Some(Location { owner, number }) = tables::MAIL_IDS.get(state, id)? else {
+        return Ok(false);
+    };
+    let text = tables::TEXTS.get(state, (&owner, number))?;
+    text.map_or(Ok(false), |text| text.is_locked(state, &owner, number))
 }
 
 /// Returns whether the first message that a reader has not been offered is locked.
