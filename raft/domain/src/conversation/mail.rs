@@ -54,7 +54,7 @@ pub(crate) use crate::conversation::mail::answers::record_silence;
 pub use crate::conversation::mail::bodies::{
     LOCKED, LOST, all, is_locked, is_next_locked, is_own, takeable,
 };
-pub(crate) use crate::conversation::mail::bodies::{Text, is_own_text};
+pub(crate) use crate::conversation::mail::bodies::{Text, holders, is_own_text};
 pub(crate) use crate::conversation::mail::commands::{
     forward_unread, inform, notify, notify_privately, run, tell,
 };

@@ -188,22 +188,51 @@ pub(crate) fn are_for(all: &[Reminder], id: &str) -> bool {
 
 /// Delivers a reminder that is due.
 pub(crate) fn deliver(context: &mut Context<'_>, id: u64) -> Result<(), Fault> {
-    let Reminder { by, to, text, sealed, last_message, .. } =
-        REMINDERS.require(context.state, id)?;
+    let reminder = REMINDERS.require(context.state, id)?;
     REMINDERS.delete(context.state, id)?;
     resealing::remove_reminder(context.state, id)?;
     context.events.push(Event::Team);
 
-    // A person who has taken over the recipient's name gets no earlier reminder.
-    let reader = owner_of_caller(context.state, &to)?;
-    if resealing::predates_takeover(context.state, last_message, reader.as_deref())? {
-        return Ok(());
+    if is_forfeited(context.state, &reminder)? {
+        return return_to_sender(context, reminder);
     }
 
+    let Reminder { by, to, text, sealed, .. } = reminder;
     let text = if by == to {
         format!("Reminder: {text}")
     } else {
         format!("Reminder from {}: {text}", people::name_of(context.state, &by)?)
     };
     mail::notify_privately(context, &to, &Subject::Reminder(id), &Text { text, sealed })
+}
+
+/// Returns whether delivery could show a reminder to a person who has since taken over the name of
+/// its recipient. A box between that name's own keys is safe, because only a backup opens it.
+fn is_forfeited(state: &dyn Read, reminder: &Reminder) -> Result<bool, Fault> {
+    let reader = owner_of_caller(state, &reminder.to)?;
+    if !resealing::predates_takeover(state, reminder.last_message, reader.as_deref())? {
+        return Ok(false);
+    }
+    let Some(sealed) = &reminder.sealed else { return Ok(true) };
+    let holders = mail::holders(state, sealed)?;
+    Ok(holders.iter().any(|holder| Some(holder) != reader.as_ref()))
+}
+
+/// Gives a forfeited reminder back to its sender, and tells its recipient.
+fn return_to_sender(context: &mut Context<'_>, reminder: Reminder) -> Result<(), Fault> {
+    let Reminder { id, by, to, text, sealed, last_message, .. } = reminder;
+    let sender = people::name_of(context.state, &by)?;
+    let notice = format!(
+        "A reminder from {sender} is due. Its text is withheld, because it was set before your \
+         name was taken over."
+    );
+    mail::tell(context, &to, &notice, true)?;
+
+    let owner = owner_of_caller(context.state, &by)?;
+    if resealing::predates_takeover(context.state, last_message, owner.as_deref())? {
+        return Ok(());
+    }
+    let recipient = people::name_of(context.state, &to)?;
+    let text = format!("Reminder not delivered to {recipient}, whose name was taken over: {text}");
+    mail::notify_privately(context, &by, &Subject::Reminder(id), &Text { text, sealed })
 }

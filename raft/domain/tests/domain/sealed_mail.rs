@@ -171,18 +171,18 @@ fn message_from_before_a_takeover_blocks_no_later_one() {
     assert_eq!(waiting.headings.last().unwrap().first_line, "Welcome back.");
 }
 
-/// Sets a reminder for [`PEER`] that only Anna can open.
-fn remind_with_annas_key(owners: &mut Owners) {
+/// Sets a reminder that these keys open.
+fn remind(owners: &mut Owners, by: Sender, (_, to): Sender, keys: [PublicKey; 2]) {
     let mail = SealedMail {
-        to: Destination::Reminder { to: Some(PEER.1.into()), at: IN_A_MINUTE },
-        boxes: vec![sealed("tea", [ANNAS_KEY; 2])],
+        to: Destination::Reminder { to: Some(to.into()), at: IN_A_MINUTE },
+        boxes: vec![sealed("tea", keys)],
         bytes: 3,
         expects_reply: false,
         is_question: false,
         wake: true,
         notify_when_idle: false,
     };
-    owners.run(ANNA, Command::Mail(MailCommand::SendSealed(mail)));
+    owners.run(by, Command::Mail(MailCommand::SendSealed(mail)));
 }
 
 /// Lets the reminder fire, and returns the id of the newest message.
@@ -223,7 +223,7 @@ fn plain_reminder_is_sealed_while_pending_and_arrives_sealed() {
 fn due_reminder_waits_until_it_is_sealed_for_its_reader() {
     let mut owners = start();
     publish(&mut owners, ALPHA, ANNAS_KEY);
-    remind_with_annas_key(&mut owners);
+    remind(&mut owners, ANNA, PEER, [ANNAS_KEY; 2]);
     let id = fire_reminder(&mut owners);
     publish(&mut owners, BETA, BENS_KEY);
     assert_eq!(take(&mut owners, PEER), 0);
@@ -238,18 +238,37 @@ fn due_reminder_waits_until_it_is_sealed_for_its_reader() {
 }
 
 #[test]
-fn taken_over_name_gets_no_earlier_reminder() {
+fn colleagues_reminder_for_a_taken_over_name_returns_to_its_sender() {
     let mut owners = start();
     publish(&mut owners, ALPHA, ANNAS_KEY);
-    remind_with_annas_key(&mut owners);
+    remind(&mut owners, ANNA, PEER, [ANNAS_KEY; 2]);
 
     let gamma = take_over_bens_name(&mut owners);
     publish(&mut owners, gamma, CARLS_KEY);
 
     let batch = resealing::next_batch(&WithKey(&owners, ANNAS_KEY), ANNA.1, REMINDER_IDS).unwrap();
     assert_eq!(batch.messages, [(REMINDER_IDS + 1, "tea".into(), ANNAS_KEY)]);
-    fire_reminder(&mut owners);
-    assert_eq!(mail::unread(&owners.store, PEER.1).unwrap(), 0);
+    let id = fire_reminder(&mut owners);
+    assert!(was_told(&owners, PEER, "Its text is withheld"));
+
+    let text = |key| mail::message(&WithKey(&owners, key), ANNA.1, id).unwrap().unwrap().text;
+    assert!(text(ANNAS_KEY).ends_with("whose name was taken over: tea"));
+    assert_eq!(text(CARLS_KEY), mail::LOCKED);
+    assert_all_sealed(&owners);
+}
+
+#[test]
+fn own_reminder_arrives_after_a_takeover_and_opens_only_with_the_earlier_key() {
+    let mut owners = start();
+    publish(&mut owners, ALPHA, ANNAS_KEY);
+    publish(&mut owners, BETA, BENS_KEY);
+    remind(&mut owners, BEN, BEN, [BENS_KEY; 2]);
+    let gamma = take_over_bens_name(&mut owners);
+    publish(&mut owners, gamma, CARLS_KEY);
+
+    let id = fire_reminder(&mut owners);
+    let text = |key| mail::message(&WithKey(&owners, key), BEN.1, id).unwrap().unwrap().text;
+    assert_eq!([BENS_KEY, CARLS_KEY].map(text), ["Reminder: tea", mail::LOST]);
     assert_all_sealed(&owners);
 }
 

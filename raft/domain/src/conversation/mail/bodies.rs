@@ -97,7 +97,7 @@ pub(super) fn by_id(state: &dyn Read, id: u64) -> Result<Option<Text>, Fault> {
 }
 
 /// Returns the people who can open a sealed text, under their present names.
-pub(super) fn holders(state: &dyn Read, sealed: &Sealed) -> Result<Vec<String>, Fault> {
+pub(crate) fn holders(state: &dyn Read, sealed: &Sealed) -> Result<Vec<String>, Fault> {
     let mut found = Vec::new();
     for key in [&sealed.from].into_iter().chain((sealed.to != sealed.from).then_some(&sealed.to)) {
         if let Some(person) = keys::person_of_key(state, key)? {
