@@ -1,15 +1,18 @@
 //! The direct messages of colleagues: only the machines of both sides can read them.
 
 use std::fs;
+use std::time::Duration;
 
 use nexus_domain::command::agents::{Grantee, Level};
+use nexus_domain::command::mail::{Destination, SealedMail};
 use nexus_domain::command::{AgentCommand, MailCommand};
-use nexus_domain::{Actor, Command, cluster, mail};
-use nexus_raft::Request;
+use nexus_domain::sealed::{OVERHEAD_BYTES, PublicKey, Sealed};
+use nexus_domain::{Actor, Command, Rejection, cluster, codec, mail};
+use nexus_raft::{ProposeError, Request};
 use nexus_tests::api::mail::register;
 use nexus_tests::api::{call, codex, texts};
 use nexus_tests::call::Caller;
-use nexus_tests::files::has_text;
+use nexus_tests::files::{has_bytes, has_text};
 use nexus_tests::process::TIMEOUT;
 use nexus_tests::wait;
 use serde_json::json;
@@ -22,6 +25,13 @@ fn stored_texts(node: &Node) -> Vec<String> {
     all.unwrap().into_iter().filter_map(|(.., text)| text).collect()
 }
 
+/// Returns the current key of a machine's owner.
+fn key_of(node: &Node) -> PublicKey {
+    let own = node.cluster().node();
+    let owner = node.cluster().read_local(|view| cluster::owner_of(view, own)).unwrap().unwrap();
+    node.cluster().read_local(|view| cluster::keys::current_key(view, &owner)).unwrap().unwrap()
+}
+
 /// Proposes a command as the owner of a machine.
 async fn propose_as_owner(node: &Node, command: AgentCommand) {
     let own = node.cluster().node();
@@ -32,6 +42,19 @@ async fn propose_as_owner(node: &Node, command: AgentCommand) {
     let actor = Actor::Caller(owner);
     let request = Request { actor, id: None, command: Command::Agents(command) };
     node.cluster().propose(request).await.unwrap();
+}
+
+/// Records that the session `b` of Codex has moved to another machine.
+async fn move_session(source: &Node, target: &Node) {
+    let from = source.cluster().node();
+    let to = target.cluster().node();
+    let allow = AgentCommand::Allow { who: Grantee::Member(from), level: Level::Steer };
+    propose_as_owner(target, allow).await;
+
+    let session = "b".into();
+    let moved =
+        AgentCommand::MoveSession { agent: "codex".into(), session, from, to, is_undo: None };
+    propose_as_owner(source, moved).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -62,14 +85,7 @@ async fn unread_message_follows_an_agent_to_a_colleague_once_a_holder_is_online(
     register(&lap, &agent, "b").await;
     call(&lap, &codex("a"), "send", json!({"to": "b", "text": "zeppelin"})).await;
 
-    let from = lap.cluster().node();
-    let to = guest.cluster().node();
-    let allow = AgentCommand::Allow { who: Grantee::Member(from), level: Level::Steer };
-    propose_as_owner(&guest, allow).await;
-    let session = "b".into();
-    let moved =
-        AgentCommand::MoveSession { agent: "codex".into(), session, from, to, is_undo: None };
-    propose_as_owner(&lap, moved).await;
+    move_session(&lap, &guest).await;
     converge(&[&desk, &lap, &guest], TIMEOUT).await;
 
     lap.disconnect();
@@ -85,6 +101,64 @@ async fn unread_message_follows_an_agent_to_a_colleague_once_a_holder_is_online(
     .await;
     converge(&[&desk, &lap, &guest], TIMEOUT).await;
     assert!(!stored_texts(&desk).iter().any(|text| text == "zeppelin"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn former_owner_cannot_open_a_message_from_a_machine_that_has_missed_the_move() {
+    let [desk, lap, guest] = three_colleagues(["desk", "lap", "guest"]).await;
+    let agent = codex("b");
+    register(&desk, &agent, "b").await;
+    register(&lap, &codex("a"), "a").await;
+    converge(&[&desk, &lap, &guest], TIMEOUT).await;
+
+    lap.delay_incoming(Duration::from_millis(300));
+    move_session(&desk, &guest).await;
+    assert!(guest.cluster().ready(TIMEOUT).await);
+    call(&guest, &agent, "read", json!({})).await;
+    call(&lap, &codex("a"), "send", json!({"to": "codex:b", "text": "zeppelin"})).await;
+    lap.reconnect_all();
+
+    let read = call(&guest, &agent, "read", json!({"waitSeconds": 10})).await;
+    assert_eq!(texts(&read), ["zeppelin"]);
+    converge(&[&desk, &lap, &guest], TIMEOUT).await;
+
+    // A row is sealed again later, but the log keeps the first box, which starts with its keys.
+    let has_box_for = |reader: &Node| {
+        let keys = [key_of(&lap), key_of(reader)].map(|key| codec::encode_value(&key).split_off(1));
+        has_bytes(desk.data(), &keys.concat())
+    };
+    assert!(has_box_for(&guest));
+    assert!(!has_box_for(&desk));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leader_declines_a_box_for_a_third_person() {
+    let [desk, lap, guest] = three_colleagues(["desk", "lap", "guest"]).await;
+    register(&lap, &codex("b"), "b").await;
+    call(&guest, &codex("a"), "send", json!({"to": "b", "text": "tea"})).await;
+    converge(&[&desk, &lap, &guest], TIMEOUT).await;
+
+    let send_with_key_of = async |reader: &Node| {
+        let bytes = vec![0; OVERHEAD_BYTES + 3];
+        let mail = SealedMail {
+            to: Destination::Peer("b".into()),
+            boxes: vec![Sealed { from: key_of(&guest), to: key_of(reader), bytes }],
+            bytes: 3,
+            expects_reply: false,
+            is_question: false,
+            wake: false,
+            notify_when_idle: false,
+        };
+        let actor = Actor::Caller("codex:a".into());
+        let command = Command::Mail(MailCommand::SendSealed(mail));
+        guest.cluster().propose(Request { actor, id: None, command }).await
+    };
+    let declined = send_with_key_of(&desk).await;
+    assert!(
+        matches!(declined, Err(ProposeError::Rejected(Rejection::Busy { .. }))),
+        "{declined:?}"
+    );
+    send_with_key_of(&lap).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -150,7 +150,7 @@ fn after_restart(request: &str) -> String {
 type Written = Result<ClientWriteResponse<TypeConfig>, WriteError>;
 
 /// The result of one attempt with one leader.
-enum Attempt {
+pub(super) enum Attempt {
     /// The entry was applied on the leader, where the state machine may have rejected it.
     Applied { index: u64, outcome: Result<Reply, Rejection> },
     /// The write was not proposed. Holds the leader, if the target knows it.
@@ -403,6 +403,10 @@ impl Core {
         // Removing the other side's members is the way to end a conflict.
         if proposal.command.removed_member().is_none() && self.conflicts().blocks_writes() {
             return Attempt::NotLeader(self.leader().filter(|leader| *leader != self.node));
+        }
+
+        if let Some(refusal) = self.refuse_outdated_keys(proposal) {
+            return refusal;
         }
 
         // The time is part of the entry, so that every node applies it with the same time.

@@ -1,14 +1,14 @@
 //! Seals direct messages and reminders on their way to the log. Every proposal of a caller passes
 //! here, so no entry has the plain text of one.
 //!
-//! A box in the log cannot be taken back. So a text is sealed for a colleague only from a current
-//! view. In doubt it is sealed for its sender alone, and `resealing` passes it on once the log has
-//! decided who the recipient is.
+//! A box in the log cannot be taken back. So a text is sealed for a colleague only from a recent
+//! view, and the leader checks its keys (`raft/src/calls/sealed_mail.rs`). In doubt it is sealed
+//! for its sender alone, and `resealing` passes it on once the log has decided on the recipient.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nexus_contract::{ApiError, CallerId as _, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::cluster::keys::current_key;
 use nexus_domain::command::ReminderCommand;
 use nexus_domain::command::bus::{BusAction, BusCommand};
@@ -17,7 +17,7 @@ use nexus_domain::mail::resealing::{BOX_OVERHEAD_BYTES, BOXES_BYTES_MAX};
 use nexus_domain::ownership::owner_of_caller;
 use nexus_domain::questions::has_question_mark;
 use nexus_domain::sealed::PublicKey;
-use nexus_domain::{Actor, Command, Fault, Rejection, mail, people, reminders, requests};
+use nexus_domain::{Actor, Command, Fault, Rejection, mail, reminders, requests};
 use nexus_node_format::to_u64;
 use nexus_raft::{Committed, ProposeError, View};
 use tokio::time::Instant;
@@ -31,8 +31,9 @@ const KEY_TIMEOUT: Duration = Duration::from_secs(3);
 const KEY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The timeout for bringing the local state up to date.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
-/// The age up to which the local state is current enough to tell the owner of an agent's id.
-const VIEW_AGE_MILLIS_MAX: u64 = 1_000;
+/// The age up to which the local state needs no catching up. A leader that is cut off checks keys
+/// against its old state, so this is less than the 800 ms after which another can be elected.
+const VIEW_AGE_MILLIS_MAX: u64 = 750;
 
 /// A direct message or a reminder that is not sealed yet.
 pub(super) struct Plain<'a> {
@@ -131,14 +132,19 @@ impl Context {
         let Some(mut keys) = self.wait_for_keys(sender, &plain).await? else {
             return self.refuse_without_key().await;
         };
-        if keys.readers.iter().any(|key| *key != keys.own) && !self.is_current_for(&plain.mail.to) {
-            let is_current = self.cluster.ready(CATCH_UP_TIMEOUT).await;
-            let current = if is_current { self.keys(sender, &plain)? } else { None };
-            keys = current.unwrap_or(Keys { own: keys.own, readers: BTreeSet::new() });
+        if keys.readers.iter().any(|key| *key != keys.own) && !self.has_recent_view() {
+            keys = self.keys_after_catching_up(sender, &plain, keys.own).await?;
         }
 
         let command = self.seal(&plain, &keys).ok_or_else(no_key)?;
-        let outcome = self.propose_as_given(call, id.clone(), &command).await?;
+        let mut outcome = self.propose_as_given(call, id.clone(), &command).await?;
+        // The leader knows other keys, and has written nothing.
+        if matches!(outcome, Err(ProposeError::Rejected(Rejection::Busy { .. }))) {
+            let keys = self.keys_after_catching_up(sender, &plain, keys.own).await?;
+            let command = self.seal(&plain, &keys).ok_or_else(no_key)?;
+            outcome = self.propose_as_given(call, id.clone(), &command).await?;
+        }
+
         let Some(id) = id else { return Ok(outcome) };
         let checked =
             self.cluster.read_local(|view| self.check(view, sender, &id, &plain, outcome));
@@ -152,17 +158,22 @@ impl Context {
             let own = current_key(view, &owner)?.filter(|key| self.keyring().has(key));
             let Some(own) = own else { return Ok(None) };
 
-            let mut readers = BTreeSet::new();
-            for person in mail::addressees(view, sender, &plain.mail.to, plain.text.len())? {
-                readers.extend(if person == owner {
-                    Some(own)
-                } else {
-                    current_key(view, &person)?
-                });
-            }
+            let readers = mail::reader_keys(view, sender, (&owner, own), &plain.mail)?;
             Ok(Some(Keys { own, readers }))
         };
         self.cluster.read_local(query).map_err(errors::read_failed)
+    }
+
+    /// Returns the keys that a quorum confirms, or else only the sender's.
+    async fn keys_after_catching_up(
+        &self,
+        sender: &str,
+        plain: &Plain<'_>,
+        own: PublicKey,
+    ) -> Result<Keys, ApiError> {
+        let is_current = self.cluster.ready(CATCH_UP_TIMEOUT).await;
+        let current = if is_current { self.keys(sender, plain)? } else { None };
+        Ok(current.unwrap_or(Keys { own, readers: BTreeSet::new() }))
     }
 
     async fn wait_for_keys(
@@ -190,17 +201,7 @@ impl Context {
         Ok(Err(ProposeError::NoQuorum { missing, retry_after: CATCH_UP_TIMEOUT }))
     }
 
-    /// Returns whether the local state tells the owner behind an address without asking the leader.
-    /// A name can pass to another person's agent at any time, but an id only with a recorded move.
-    fn is_current_for(&self, to: &Destination) -> bool {
-        match to {
-            Destination::Peer(to) if people::is_person(to) => return true,
-            Destination::Peer(to) if to.caller_kind().is_conversation() => {}
-            Destination::Answer(_) | Destination::BusAnswer => {}
-            Destination::Peer(_) | Destination::Folder(_) | Destination::Reminder { .. } => {
-                return false;
-            }
-        }
+    fn has_recent_view(&self) -> bool {
         let as_of = self.cluster.read_stale(|_| Ok(())).ok().and_then(|fresh| fresh.stale?.as_of);
         as_of.is_some_and(|at| self.clock.wall_millis().abs_diff(at) <= VIEW_AGE_MILLIS_MAX)
     }

@@ -49,7 +49,9 @@ use minicbor::{Decode, Encode};
 use nexus_ids::{Epoch, NodeId, TaskId};
 
 use crate::conversation::chat::{CLUSTER, Cursor};
-pub use crate::conversation::mail::addressees::{addressees, check_text, sent_text};
+pub use crate::conversation::mail::addressees::{
+    check_text, has_outdated_key, reader_keys, sent_text,
+};
 pub(crate) use crate::conversation::mail::answers::record_silence;
 pub use crate::conversation::mail::bodies::{
     LOCKED, LOST, all, is_locked, is_next_locked, is_own, takeable,

@@ -1,4 +1,4 @@
-//! The queries of a node that seals a new message.
+//! The queries of a node that seals a new message, and of the leader that admits it to the log.
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -7,14 +7,16 @@ use alloc::vec::Vec;
 
 use super::commands::{find_asker, find_recipient};
 use super::{bodies, broadcasts, envelope};
+use crate::cluster::keys::current_key;
 use crate::conversation::mail::tables;
-use crate::conversation::ownership::owner_of_row;
+use crate::conversation::ownership::{owner_of_caller, owner_of_row};
 use crate::conversation::{people, reminders};
 use crate::kernel::context::CommandError;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::protocol::command::mail::Destination;
+use crate::protocol::command::mail::{Destination, SealedMail};
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
+use crate::protocol::sealed::PublicKey;
 use crate::protocol::{limits, texts};
 
 /// Checks the length of a message or a reminder, which `apply` cannot do once it is sealed.
@@ -28,11 +30,40 @@ pub fn check_text(to: &Destination, text: &str) -> Result<(), Rejection> {
     texts::check_message(text)
 }
 
-/// Returns the owners of the recipients of a message; none if this state would refuse the address.
+/// Returns the current keys of the owners of a message's recipients, as far as they have one. The
+/// caller knows the sender's owner and their key, which saves a read.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn addressees(
+pub fn reader_keys(
+    state: &dyn Read,
+    sender: &str,
+    (owner, own): (&str, PublicKey),
+    mail: &SealedMail,
+) -> Result<BTreeSet<PublicKey>, Fault> {
+    let bytes = usize::try_from(mail.bytes).unwrap_or(usize::MAX);
+    let mut found = BTreeSet::new();
+    for person in addressees(state, sender, &mail.to, bytes)? {
+        found.extend(if person == owner { Some(own) } else { current_key(state, &person)? });
+    }
+    Ok(found)
+}
+
+/// Returns whether a key opens a message that is not the current one of its sender or a recipient.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn has_outdated_key(state: &dyn Read, sender: &str, mail: &SealedMail) -> Result<bool, Fault> {
+    let Some(owner) = owner_of_caller(state, sender)? else { return Ok(true) };
+    let Some(own) = current_key(state, &owner)? else { return Ok(true) };
+
+    let mut current = reader_keys(state, sender, (&owner, own), mail)?;
+    current.insert(own);
+    Ok(mail.boxes.iter().any(|it| !current.contains(&it.from) || !current.contains(&it.to)))
+}
+
+/// Returns the owners of the recipients of a message; none if this state would refuse the address.
+fn addressees(
     state: &dyn Read,
     sender: &str,
     to: &Destination,
